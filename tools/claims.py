@@ -29,7 +29,7 @@ A check has one of four strengths:
 - *proved*: for all inputs, by z3, and in some cases also by cvc5
 - *confirmed*: a contract, on all paths, by CrossHair
 - *explored*: every run or reachable state, up to the bounds that `hammer2-cluster verify --verbose` prints
-- *tested*: on chosen or random cases, by the named step or by tests in the named file
+- *tested*: on chosen or random cases, by a step or by pytest
 
 A check has the strength of its step. The checks of `operations` count as explored only after a deep run.
 """

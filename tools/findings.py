@@ -7,6 +7,7 @@ data/findings/effort.json. ``tools/needs.py`` computes which properties fail wit
 import json
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from resource import RUSAGE_CHILDREN, getrusage
 from typing import Any, Final
@@ -16,10 +17,13 @@ import click
 from hammer2_cluster.core.program import NAME
 from hammer2_oracle.findings import original, protocol
 from hammer2_oracle.findings.catalogue import entries
-from hammer2_oracle.findings.entry import EFFORT, Entry, efforts
+from hammer2_oracle.findings.entry import EFFORT, Entry, Evidence, efforts, needs
 from hammer2_oracle.findings.rendering import markdown
-from hammer2_oracle.findings.sections import links
+from hammer2_oracle.findings.sections import findings_needed_by, links
+from hammer2_oracle.operations.counterexamples import MAX_BAD
+from hammer2_proofs.store.protocol import findings as protocol_findings
 from hammer2_spec.original.decision.advice import GROUPS
+from hammer2_spec.transition_system import for_display
 
 ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
@@ -32,9 +36,19 @@ same in a terminal. `make pages` writes these pages. Upstream has [its own list]
 - **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
-The [glossary](../../glossary.md) explains HAMMER2's terms. The last two columns give the size of the counterexample
-that `findings --reproduce` finds, and the time that it takes. The repairs were checked only in the reference, in
-[this order](#the-order-in-the-reference).
+The [glossary](../../glossary.md) explains HAMMER2's terms.
+
+## Evidence
+
+All of these findings have the same evidence:
+
+{evidence}
+
+The repairs of the F findings were checked in [this order](#the-order-in-the-reference).
+
+## The findings
+
+The last two columns give the size of the counterexample that `findings --reproduce` finds, and the time that it takes.
 
 | finding | defect | claims | steps or slots | CPU-seconds |
 | --- | --- | --- | --- | --- |"""
@@ -52,6 +66,37 @@ and on the fault-free runs of the operations.
 The steps of `resolve` cannot be split further. The last step gives `repaired-2`, under which every rule holds, with the
 properties of `resolve` read for the raised number of masters (F44). It is not split, because a run of the operations
 stops at its first violation, which would hide a new one."""
+COMMON: Final = """
+## The searches
+
+- For a defect of `resolve`, z3 finds the smallest cluster that violates the property, and CPython confirms it.
+- For a defect of another operation, the search runs every test program on every initial cluster (world), with up to
+  {faults} faults or other unusual answers from the chain layer, smallest runs first. Its counterexample ends with a
+  command. {replay}
+- For a P or V finding, the model checker searches all states breadth first.
+
+## Notation
+
+Each step in the trace of a P or V finding is an action, which is followed by the values that it changes.
+
+A trace that ends with `explore protocol` has [the actions of the protocol](../protocol-results.md#actions).
+{notation[protocol]}
+
+A trace that ends with `explore tree` has [the actions in the tree](../protocol-results.md#below-the-root).
+{notation[tree]}
+
+## The mechanisms of the comments
+
+The original's comments, read literally, describe only these mechanisms. The models of the V findings have no others.
+
+{mechanisms}
+
+## Properties
+
+This list has the properties of the protocol that need a repair, and the rules of the operations that need several.
+Each fails if the repair of any one of its findings is missing. `resolve` has [its own table](../properties.md).
+
+{properties}"""
 TAIL: Final = """
 ## Suspicious code that is not a defect
 
@@ -79,18 +124,43 @@ def described() -> dict[str, Entry]:
     return entries(original.KIND, protocol.KIND)
 
 
+def property_items(meanings: dict[str, str]) -> Iterator[str]:
+    """Yield a list item for each property that has a description or needs several repairs."""
+    for name in dict.fromkeys(name for stored in needs().values() for name in stored["fail"]):
+        numbers = findings_needed_by(name)
+        if name in meanings or len(numbers) > 1:
+            yield f"- **{for_display(name).removesuffix('.')}** ({links(numbers)}). {meanings.get(name, '')}".rstrip()
+
+
+def common_sections() -> str:
+    """Return the sections of the index that the findings' pages link to."""
+    stored = protocol_findings.load()
+    meanings: dict[str, str] = {}
+    for row in protocol.by_number(stored).values():
+        meanings |= protocol.invariant_meanings(row)
+    mechanisms = [item for row in protocol.violations(stored).values() for item in protocol.described_mechanisms(row)]
+    return COMMON.format(
+        faults=MAX_BAD,
+        replay=original.REPLAY,
+        notation=protocol.NOTATION,
+        mechanisms="\n".join(dict.fromkeys(mechanisms)),
+        properties="\n".join(property_items(meanings)),
+    )
+
+
 def pages() -> dict[str, str]:
     """Return all pages by file name."""
-    index = [HEAD]
+    index = [HEAD.format(evidence="\n".join(Evidence().items()))]
     found = {}
     for number, entry in described().items():
         size = efforts()[number]["size"]
         seconds = efforts()[number]["cpu_seconds"]
         index.append(f"| {links([number])} | {entry.title} | {', '.join(entry.claims)} | {size} | {seconds:.1f} |")
-        found[f"{number}.md"] = f"{markdown(entry)}\n[All findings](README.md)\n"
+        found[f"{number}.md"] = f"{markdown(entry)}\n[All findings, and their evidence](README.md#evidence)\n"
     numbers = {entry.repair: number for number, entry in entries(original.KIND).items()}
     steps = (f"{i}. {links(sorted(numbers[repair] for repair in group))}" for i, group in enumerate(GROUPS, 1))
-    return {"README.md": "\n".join([*index, ORDER.format(steps="\n".join(steps)), TAIL]) + "\n", **found}
+    index += [ORDER.format(steps="\n".join(steps)), common_sections(), TAIL]
+    return {"README.md": "\n".join(index) + "\n", **found}
 
 
 def measured(number: str) -> dict[str, Any]:

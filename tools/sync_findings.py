@@ -30,6 +30,7 @@ PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "sync-findin
 HEAD: Final = """# Findings in the resynchronization thread
 
 This is the catalogue of defects. To decide what to change, read [Fix clustering](../how-to/fix-clustering.md).
+**A part of a tested set of changes can do harm**, so choose a whole set from that page.
 
 ## Who is affected
 
@@ -53,6 +54,9 @@ no file is named. There are three kinds of evidence:
 - *userland*: a run of [the whole filesystem's real code](real-code.md). R02 to R10 are *observed* findings, which have
   recorded outcomes and no counterexample. All R findings need only healthy nodes.
 - *kernel*: a report of the [Linux port](https://github.com/jdmanring/linux_hammer2). We ran no kernel ourselves.
+
+Unless a finding says otherwise, a counterexample shows it in the reference, and its repair was checked there.
+A finding or a repair was tried on the whole filesystem only if its section says so.
 
 Upstream's vote, which the thread relies on, has [its own findings](vote-findings.md).
 

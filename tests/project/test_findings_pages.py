@@ -6,12 +6,13 @@ from click.testing import CliRunner
 
 import needs
 from findings import PAGES, described, pages
-from hammer2_oracle.findings import original, protocol
+from hammer2_oracle.findings import original, protocol, rendering
 from hammer2_oracle.findings.catalogue import entries
-from hammer2_oracle.findings.entry import EFFORT, efforts
+from hammer2_oracle.findings.entry import EFFORT, Evidence, efforts
 from hammer2_oracle.findings.entry import needs as stored_needs
 from hammer2_oracle.findings.protocol import closes
 from hammer2_oracle.findings.sections import findings_needed_by
+from hammer2_proofs.original.operations.judge import CONTRACTS, Violation
 from hammer2_proofs.store.protocol import findings as protocol_findings
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.literal_findings import LITERAL_FINDINGS
@@ -51,6 +52,51 @@ def test_every_page_has_all_parts() -> None:
         assert f"$ hammer2-cluster findings {number} --reproduce\n" in text
 
 
+def in_one_line(text):
+    return " ".join(rendering.MARKUP.sub(r"\1", text).split())
+
+
+def printed(number):
+    return in_one_line("\n".join(rendering.text(entries()[number])))
+
+
+def written(name):
+    return in_one_line((PAGES / f"{name}.md").read_text())
+
+
+@pytest.mark.parametrize(
+    ("number", "paragraph"),
+    [
+        ("F03", Evidence().repair),
+        ("F21", original.REPLAY),
+        ("P09", protocol.NOTATION["protocol"]),
+        ("P21", protocol.NOTATION["tree"]),
+        ("V01", protocol.mechanisms()["disable_on_disconnect"]),
+    ],
+)
+def test_a_shared_paragraph_is_in_the_terminal_and_the_index_but_not_on_the_page(number, paragraph):
+    assert in_one_line(paragraph) in printed(number)
+    assert in_one_line(paragraph) in written("README")
+    assert in_one_line(paragraph) not in written(number)
+
+
+def test_a_repair_of_the_protocol_is_stated_once():
+    repair = PROTOCOL_FINDINGS["P09"].mended.lower().removesuffix(".")
+    assert printed("P09").lower().count(repair) == 1
+    assert written("P09").lower().count(repair) == 1
+
+
+@pytest.mark.parametrize(("rule", "detail"), [("It holds (C50).", ""), (CONTRACTS, "It holds (C50).")])
+def test_a_violation_continues_the_sentence_of_its_rule(rule, detail):
+    violation = Violation(rule, "resize", detail)
+    assert str(violation) == "It holds (C50); violated after resize"
+    assert violation.rule == rule
+
+
+def test_no_stored_violation_has_a_full_stop_inside_its_sentence():
+    assert [number for number, effort in efforts().items() if ".;" in effort["breaks"]] == []
+
+
 def test_every_invariant_that_the_original_violates_has_a_description() -> None:
     broken = {row["sentence"] for number, row in protocol_rows().items() if number not in PROTOCOL_FINDINGS}
     assert broken == {*LITERAL_FINDINGS}
@@ -59,7 +105,8 @@ def test_every_invariant_that_the_original_violates_has_a_description() -> None:
 def test_every_repair_has_a_stored_list_of_affected_properties() -> None:
     assert list(stored_needs()) == needs.numbers(), "python tools/needs.py"
     for number, kept in stored_needs().items():
-        assert any(efforts()[number]["breaks"].startswith(name) for name in kept["fail"]) or number in PROTOCOL_FINDINGS
+        rules = tuple(name.removesuffix(".") for name in kept["fail"])
+        assert efforts()[number]["breaks"].startswith(rules) or number in PROTOCOL_FINDINGS
         if number in PROTOCOL_FINDINGS:
             assert protocol_rows()[number]["sentence"].rpartition(": ")[2] in kept["fail"]
 

@@ -13,9 +13,14 @@ def _names(names: Sequence[str]) -> str:
     return ", ".join(f"`{name}`" for name in names)
 
 
+def index_of_step(repair: str, groups: Sequence[Sequence[str]]) -> int:
+    """Return the index of the group that has a repair."""
+    return next(i for i, group in enumerate(groups) if repair in group)
+
+
 def when_to_apply(repair: str, groups: Sequence[Sequence[str]]) -> str:
     """Name a repair's step in the reference's order, with the repairs that precede and accompany it."""
-    step = next(i for i, group in enumerate(groups) if repair in group)
+    step = index_of_step(repair, groups)
     earlier = [repair for group in groups[:step] for repair in group]
     others = [name for name in groups[step] if name != repair]
     after = f"after steps 1 to {step}" if len(earlier) > 8 else f"after {_names(earlier)}" if earlier else "first"

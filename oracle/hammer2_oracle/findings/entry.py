@@ -9,7 +9,7 @@ import json
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from hammer2_oracle.vote.timeline import Timeline
 from hammer2_proofs.support.paths import DATA
@@ -22,11 +22,22 @@ LEVELS: Final = ("model", "userland", "kernel")
 """The kinds of evidence, as Evidence names them."""
 
 
+class Shared(NamedTuple):
+    """A paragraph that the manual has in one place. A terminal shows one finding alone, and so prints it each time."""
+
+    text: str
+    on_page: str = ""
+    """What the finding's page has in its place, such as a link."""
+
+
+Block: TypeAlias = str | Shared | list[str]
+
+
 class Section(NamedTuple):
     """A part of a finding's description."""
 
     title: str
-    blocks: Sequence[str | list[str]]
+    blocks: Sequence[Block]
     """A string is a paragraph in Markdown, or a list item if it starts with a dash. A list is preformatted lines."""
     page_only: bool = False
     """Left out in a terminal."""
@@ -47,15 +58,20 @@ class Evidence(NamedTuple):
         """The names of the places in which the finding has shown."""
         return [level for level in LEVELS if getattr(self, level)]
 
-    def section(self) -> Section:
-        """Describe the evidence."""
+    def items(self) -> list[str]:
+        """Describe the evidence as a list in Markdown."""
         items = [
             f"- **In the reference:** {self.model or 'Not reproduced.'}",
             f"- **On the real code in userland:** {self.userland or 'Not tried on the whole filesystem.'}",
         ]
         if self.kernel:
             items.append(f"- **In a kernel, by the Linux port:** {self.kernel}")
-        return Section("Evidence", [*items, f"- **The repair:** {self.repair}"])
+        return [*items, f"- **The repair:** {self.repair}"]
+
+    def section(self) -> Section:
+        """Describe the evidence. A page has only the items that differ from the defaults."""
+        usual = Evidence().items()
+        return Section("Evidence", [Shared(item) if item in usual else item for item in self.items()])
 
 
 class Again(NamedTuple):

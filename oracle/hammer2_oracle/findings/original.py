@@ -16,10 +16,10 @@ from typing import Any, Final, NamedTuple
 import click
 
 from hammer2_cluster.core.program import from_here, pasted, python
-from hammer2_oracle.findings.advice import when_to_apply
-from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section, efforts
+from hammer2_oracle.findings.advice import index_of_step, when_to_apply
+from hammer2_oracle.findings.entry import WIDTH, Again, Block, Entry, Kind, Section, Shared, efforts
 from hammer2_oracle.findings.sections import affected_properties, introduction, reproduction
-from hammer2_oracle.operations.counterexamples import MAX_BAD, STORED, all_other_repairs, evidence
+from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs, evidence
 from hammer2_oracle.operations.kind import decode, draw_before
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.original.decision import stored_matrix
@@ -46,6 +46,8 @@ PROPERTY_OF_THE_TITLE: Final = {
     "majority_tid": "an_added_master_takes_nothing_away",
 }
 """The property to show for a repair whose simplest counterexample is only a side effect on MSYNCED."""
+
+REPLAY: Final = "The command replays the recorded run; with `--semantics repaired-2` it shows what the repair changes."
 
 LOST_QUORUM: Final = (
     "from hammer2_cluster import ReferenceCluster",
@@ -179,7 +181,9 @@ class _Original(Entry):
 
     def sections(self) -> Iterator[Section]:
         yield from introduction(self.finding, f"repair `{self.repair}`")
-        yield Section("Repair", [self.finding.mended, when_to_apply(self.repair, GROUPS)])
+        step = f"[step {index_of_step(self.repair, GROUPS) + 1}](README.md#the-order-in-the-reference)"
+        order = Shared(when_to_apply(self.repair, GROUPS), f"Apply it only in {step}.")
+        yield Section("Repair", [self.finding.mended, order])
 
     def as_json(self) -> dict[str, Any]:
         return {"decision": self.decision, "finding": _as_json(self.number, self.finding, current_matrix())}
@@ -213,11 +217,7 @@ class _InResolve(_Original):
         without = f"With all repairs but this one (`{_without(self.repair)}`), resolve"
         alone = broken[0]._replace(semantics=all_other_repairs(self.repair))
         yield Section("Counterexample without this repair", _example(without, alone))
-        yield reproduction(
-            self.number,
-            "z3 finds the smallest cluster that violates the property, and CPython confirms it.",
-            f"prove --semantics {_without(self.repair)} {broken[0].prop.name}",
-        )
+        yield reproduction(self.number, f"prove --semantics {_without(self.repair)} {broken[0].prop.name}")
 
     def drawing(self) -> list[str]:
         stored = current_matrix()
@@ -234,7 +234,7 @@ class _InResolve(_Original):
         return Again(size, f"all clusters of up to {FEW} slots", shown.prop.sentence)
 
 
-def _example(subject: str, shown: Shown) -> list[str | list[str]]:
+def _example(subject: str, shown: Shown) -> list[Block]:
     return [f"{subject} violates `{shown.prop.name}`; the smallest example:", shown.prop.sentence, [*drawn(*shown)]]
 
 
@@ -242,18 +242,14 @@ class _InAnOperation(_Original):
     def sections(self) -> Iterator[Section]:
         yield from super().sections()
         yield Section("Counterexample without this repair", self.counterexample())
-        yield from affected_properties(self.number, {})
-        yield reproduction(
-            self.number,
-            f"The search runs every test program on every initial cluster (world), with up to {MAX_BAD} faults or "
-            "other unusual answers from the chain layer, smallest runs first.",
-        )
+        yield from affected_properties(self.number)
+        yield reproduction(self.number)
 
-    def counterexample(self) -> list[str | list[str]]:
+    def counterexample(self) -> list[Block]:
         return [
             f"The smallest run found that fails with all repairs but this one (`{_without(self.repair)}`):",
             stored_trace(self.repair),
-            "The command replays the recorded run; with `--semantics repaired-2` it shows what the repair changes.",
+            Shared(REPLAY),
         ]
 
     def drawing(self) -> list[str]:
@@ -272,7 +268,7 @@ class _InAnOperation(_Original):
 class _LostQuorum(_InAnOperation):
     """F21, whose smallest run has one master, and so cannot show a write that fails on most nodes."""
 
-    def counterexample(self) -> list[str | list[str]]:
+    def counterexample(self) -> list[Block]:
         return [
             "Two of three masters fail while a client holds the lock, and the client then calls `modify`:",
             self.drawing(),

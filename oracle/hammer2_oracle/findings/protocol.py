@@ -14,7 +14,7 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.core.program import program, python
-from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section
+from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section, Shared
 from hammer2_oracle.findings.sections import affected_properties, findings_needed_by, introduction, links, reproduction
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.store.protocol import findings as protocol_findings
@@ -100,6 +100,11 @@ def _shortest(found: list[dict[str, Any]], number: str) -> Row:
 def mechanisms() -> dict[str, str]:
     """Return the description of each mechanism of the protocol and tree models."""
     return {**TREE_WHY, **DESCRIPTIONS}
+
+
+def described_mechanisms(row: Row) -> list[str]:
+    """Return a list item for each mechanism of a row's model that the original's comments describe."""
+    return [f"- {mechanisms()[name]} (`{name}`)" for name in mechanisms_of_the_original(row)]
 
 
 def drawn(row: Row) -> Iterator[str]:
@@ -195,17 +200,20 @@ class _InTheProtocol(Entry):
 
     def sections(self) -> Iterator[Section]:
         row = self.row
-        meanings = invariant_meanings(self.row)
         for problem in self.problems():
             raise click.ClickException(f"the stored counterexample is invalid: {problem}")
         yield from introduction(self.finding, self.repair and f"mechanism `{self.repair}`")
         if isinstance(self.finding, Finding):
-            yield Section("Repair", [self.finding.mended, f"The mechanism: {mechanisms()[self.repair]}"])
+            yield Section("Repair", [self.finding.mended])
         else:
-            described = [f"- {mechanisms()[name]} (`{name}`)" for name in mechanisms_of_the_original(row)]
-            yield Section("Mechanisms", ["The comments, read literally, describe only these:", *described])
+            lead = Shared(
+                "The comments, read literally, describe only these:",
+                "The model has only [the mechanisms of the comments](README.md#the-mechanisms-of-the-comments).",
+            )
+            yield Section("Mechanisms", [lead, *map(Shared, described_mechanisms(row))])
             yield self._needed_repairs()
-        meaning = meanings[row["sentence"].rpartition(": ")[2]]
+        yield self._notation()
+        meaning = invariant_meanings(row)[row["sentence"].rpartition(": ")[2]]
         yield Section(
             f"Counterexample ({row['situation']})",
             [
@@ -213,15 +221,17 @@ class _InTheProtocol(Entry):
                 [*drawn(row), f"$ {shlex.join(command(row))}"],
             ],
         )
-        yield self._notation()
-        yield from affected_properties(self.number, meanings)
-        yield reproduction(self.number, "The model checker searches all states breadth first.")
+        yield from affected_properties(self.number)
+        yield reproduction(self.number)
 
     def _needed_repairs(self) -> Section:
         needed = {number: PROTOCOL_FINDINGS[number] for number in findings_needed_by(self.row["sentence"])}
         enough = " or ".join(links([number]) for number, finding in needed.items() if closes(self.row, finding.repair))
         text = "With all repairs, this invariant holds in every explored state. It needs each one below."
-        items = [f"- {links([number])} `{finding.repair}`: {finding.mended}" for number, finding in needed.items()]
+        items = []
+        for number, finding in needed.items():
+            link = f"- {links([number])} `{finding.repair}`"
+            items.append(Shared(f"{link}: {finding.mended}", link))
         return Section("Repair", [text + (enough and f" The trace below is prevented by {enough}."), *items])
 
     def _notation(self) -> Section:
@@ -229,8 +239,10 @@ class _InTheProtocol(Entry):
         ways = protocol_findings.ways({"also": [], **self.row})
         used = dict.fromkeys(name for way in ways for name, _ in (*way["steps"], *way.get("cycle", ())))
         items = [f"- `{name}`: {first_paragraph(actions[name].step.__doc__)}" for name in used]
-        blocks = ["In the repaired protocol, these actions mean:", *items, NOTATION[self.row["model"]]]
-        return Section("Notation", blocks, page_only=True)
+        lead = Shared(
+            "In the repaired protocol, these actions mean:", "[The index](README.md#notation) explains the trace below."
+        )
+        return Section("Notation", [lead, *map(Shared, items), Shared(NOTATION[self.row["model"]])])
 
     def drawing(self) -> list[str]:
         return [*drawn(self.row)]

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from hammer2_cluster.core.program import NAME, program
-from hammer2_oracle.findings.entry import WIDTH, Entry
+from hammer2_oracle.findings.entry import WIDTH, Entry, Shared
 
 MARKUP: Final = re.compile(r"\*\*|`|\[([^]]*)\]\([^)]*\)")
 
@@ -24,7 +24,8 @@ def text(entry: Entry) -> Iterator[str]:
     for section in entry.sections():
         if not section.page_only:
             yield from ("", f"{section.title}:")
-            for block in section.blocks:
+            blocks = [block.text if isinstance(block, Shared) else block for block in section.blocks]
+            for block in blocks:
                 yield from _wrapped(MARKUP.sub(r"\1", block)) if isinstance(block, str) else _indented(block)
 
 
@@ -36,9 +37,11 @@ def markdown(entry: Entry) -> str:
     """Return a finding's page."""
     lines = [f"# {entry.number}: {entry.title}"]
     for section in entry.sections():
-        lines += ["", f"## {section.title}"]
+        blocks = [block.on_page if isinstance(block, Shared) else block for block in section.blocks]
+        if any(blocks):
+            lines += ["", f"## {section.title}"]
         in_list = False
-        for block in section.blocks:
+        for block in filter(None, blocks):
             if isinstance(block, str):
                 lines += [*([] if in_list and block.startswith("- ") else [""]), *_wrapped(block)]
             else:

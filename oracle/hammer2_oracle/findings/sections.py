@@ -4,7 +4,7 @@ Two tables of stored results are keyed by a finding's number. ``needs()`` has th
 repair, and ``efforts()`` the result and CPU time of its latest reproduction.
 """
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 
 from hammer2_cluster.core.program import NAME
 from hammer2_oracle.findings.entry import Evidence, Section, efforts, needs
@@ -35,23 +35,21 @@ def findings_needed_by(name: str) -> list[str]:
     return [number for number, kept in needs().items() if name in kept["fail"]]
 
 
-def affected_properties(number: str, meanings: Mapping[str, str]) -> Iterator[Section]:
-    """Yield the properties that fail without a repair, and the other repairs that they need, once they are stored."""
+def affected_properties(number: str) -> Iterator[Section]:
+    """Yield the properties that fail without a repair, once they are stored. That of the counterexample is first."""
     if number not in needs() or number not in efforts():
         return
-    blocks = [f"With only this repair missing, these properties fail ({needs()[number]['seen']}):"]
-    for name in sorted(needs()[number]["fail"], key=lambda name: not efforts()[number]["breaks"].startswith(name)):
-        others = [other for other in findings_needed_by(name) if other != number]
-        meaning = f" {meanings[name]}" if name in meanings else ""
-        also = f" It also needs the repairs of {links(others)}." if others else ""
-        blocks.append(f"- **{for_display(name).removesuffix('.')}**.{meaning}{also}")
-    yield Section("Affected properties", blocks, page_only=True)
+    stored = needs()[number]
+    names = [name.removesuffix(".") for name in stored["fail"]]
+    names.sort(key=lambda name: not efforts()[number]["breaks"].startswith(name))
+    lead = f"With only this repair missing, [these properties](README.md#properties) fail ({stored['seen']}):"
+    yield Section("Affected properties", [lead, *(f"- {for_display(name)}" for name in names)], page_only=True)
 
 
-def reproduction(number: str, method: str, command: str = "") -> Section:
+def reproduction(number: str, command: str = "") -> Section:
     """Return the section on repeating the search, optionally with a subcommand that runs it directly."""
     kept = efforts().get(number)
-    cost = f" That takes {kept['cpu_seconds']:.1f} CPU-seconds ({kept['seen']})." if kept else ""
-    direct = " The second command runs the search directly." if command else ""
+    extent = f"[The search](README.md#the-searches) covers {kept['seen']}." if kept else ""
+    direct = " The second command runs it directly." if command else ""
     commands = [f"$ {NAME} {arguments}" for arguments in (f"findings {number} --reproduce", command) if arguments]
-    return Section("Reproduce", [method + cost + direct, commands], page_only=True)
+    return Section("Reproduce", [extent + direct, commands], page_only=True)

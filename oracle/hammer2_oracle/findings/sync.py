@@ -13,7 +13,7 @@ import click
 from hammer2_cluster.decisions import SYNC
 from hammer2_cluster.upstream.sync.thread import synchronize
 from hammer2_oracle.findings.advice import ONLY_IN_A_SET
-from hammer2_oracle.findings.entry import Again, Entry, Evidence, Kind, Section
+from hammer2_oracle.findings.entry import Again, Block, Entry, Evidence, Kind, Section, Shared
 from hammer2_oracle.findings.real.evidence import of_modelled
 from hammer2_oracle.sync.examples import draw, stored
 from hammer2_oracle.sync.records import record_of
@@ -76,8 +76,8 @@ class _InTheThread(Entry):
         finding = self.finding
         yield Section("Defect", [f"{finding.place}. {finding.cause}"])
         yield from self.example_sections()
-        facts = [f"- **It takes:** {finding.needs}.", f"- **Loss:** {finding.loss}"]
-        yield Section("Assessment", [*facts, f"{_repair_text(finding)} {ONLY_IN_A_SET}"])
+        facts: list[Block] = [Shared(f"- **It takes:** {finding.needs}."), f"- **Loss:** {finding.loss}"]
+        yield Section("Assessment", [*facts, _repair_text(finding), Shared(ONLY_IN_A_SET)])
         yield self.evidence().section()
 
     def example_sections(self) -> Iterator[Section]:

@@ -45,9 +45,9 @@ class Violation(AssertionError):
 
     def __init__(self, rule: str, operation: str, detail: str = "", crash: Exception | None = None) -> None:
         if rule == CONTRACTS:  # the detail is the contract, which says more
-            super().__init__(f"{detail}; violated after {operation}")
+            super().__init__(f"{detail.removesuffix('.')}; violated after {operation}")
         else:
-            super().__init__(f"{rule}; violated after {operation}{': ' if detail else ''}{detail}")
+            super().__init__(f"{rule.removesuffix('.')}; violated after {operation}{': ' if detail else ''}{detail}")
         self.rule = rule
         self.operation = operation
         self.frames = "" if crash is None else "\n" + indent(first_frames(crash), "  ")
