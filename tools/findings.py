@@ -37,6 +37,7 @@ same in a terminal. `make pages` writes these pages. Upstream has [its own list]
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
 The [glossary](../../glossary.md) explains HAMMER2's terms.
+[A plain port](../../../examples/repaired/README.md) has the repairs of all F findings, each marked by its number.
 
 ## Evidence
 

@@ -86,7 +86,7 @@ def vote_on_the_element(
 
     agreeing = winners(cparent, answers)
     if agreeing:
-        # F13: a node that disagrees causes no panic. It leaves both clusters, and so takes no part in later calls.
+        # F13: a node that disagrees causes no panic. It leaves both clusters, and takes no part in their later calls.
         losers = [slot for slot in answers if slot not in agreeing] + unreadable
         remove_members(below, cluster, losers)
         remove_members(below, cparent, losers)

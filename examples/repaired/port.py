@@ -3,8 +3,11 @@
 The oracle plays all other layers. data/golden/FORMAT.md describes its records.
 """
 
+import sys
 from dataclasses import asdict
+from importlib.util import find_spec
 from itertools import groupby
+from pathlib import Path
 from typing import Any
 
 import accessors
@@ -18,8 +21,13 @@ import vote
 import writes
 from structures import Blockref, Chain, Cluster, Inode, Iocb, Item, Pfs
 
-from hammer2_oracle.harnesses import hammer2_conform as harness
 from hammer2_spec.vocabulary import Lookup, PfsType, Resolve
+
+# Unless `hammer2-cluster harness python` has written the harness into this folder, use the installed copy.
+oracle = find_spec("hammer2_oracle")
+if oracle is not None and oracle.origin is not None:
+    sys.path.append(str(Path(oracle.origin).with_name("harnesses")))
+import hammer2_conform as harness  # noqa: E402 - it needs the path
 
 Record = dict[str, Any]
 UUID_BYTES = 16

@@ -23,7 +23,8 @@ from hammer2_oracle.cli import COMMANDS
 from hammer2_spec.original.decision.properties import PROPERTIES
 from tests.support.paths import GUIDES, ROOT
 
-DOCUMENTS = sorted([*GUIDES, *ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("data/**/*.md")])
+PATTERNS = ("*.md", "docs/**/*.md", "data/**/*.md", "examples/*/*.md")
+DOCUMENTS = sorted([*GUIDES, *(path for pattern in PATTERNS for path in ROOT.glob(pattern))])
 LINK = re.compile(r"\]\((?!https?://)([^)\s#]*)(?:#([^)\s]*))?\)")
 SOURCE_PAGE = "repository/spec/hammer2_spec/original/decision/resolve.py/index.html"
 

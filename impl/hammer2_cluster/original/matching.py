@@ -107,8 +107,8 @@ class Match:
         if not self._on.semantics.fresh_key_next:
             # The original starts from the variable's old value, and includes members that found nothing (L814, L869).
             return min([self._key_next, *self._key_nexts.values()])
-        of_the_winners = [self._key_nexts[i] for i, answer in self._found_there().items() if answer is not None]
-        return min([KEY_MAX + 1, *of_the_winners]) & KEY_MAX
+        nexts = [self._key_nexts[i] for i, answer in self._found_there().items() if answer is not None]
+        return min([KEY_MAX + 1, *nexts]) & KEY_MAX
 
     def holds_something(self) -> bool:
         """Return whether any answer that still counts is an element."""

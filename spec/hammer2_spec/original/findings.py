@@ -291,8 +291,8 @@ FINDINGS: dict[str, Finding] = {
         lines="735-736",
         claims=("C53",),
         story=(
-            "A PFS's root inode holds per-node fields: the PFS type, subtype and filesystem id. Modsync copies all of "
-            "them from the focus."
+            "A PFS's root inode holds per-node fields: the PFS type, subtype, cluster id and filesystem id. Modsync "
+            "copies all of them from the focus."
         ),
         mended="Each node keeps its own PFS identity.",
     ),
