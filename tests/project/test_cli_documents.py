@@ -52,7 +52,8 @@ def test_the_readme_shows_the_counterexample_as_resolve_prints_it() -> None:
 
 
 def test_the_readme_quotes_the_statements_of_make_verify() -> None:
-    shown = re.findall(r"(?m)^  passed  (\S+) +(.*)", (ROOT / "README.md").read_text())
+    unwrapped = re.sub(r"\n {20,}", " ", (ROOT / "README.md").read_text())
+    shown = re.findall(r"(?m)^  passed  (\S+) +(.*)", unwrapped)
     assert shown
     steps = steps_for(["original"], level(deep=False, nightly=False), deep=False)
     assert set(shown) <= {(step.name, step.about) for step in steps}

@@ -8,8 +8,10 @@ import sys
 import tomllib
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from importlib.metadata import version
 from pathlib import Path
+from textwrap import fill
 
 import click
 
@@ -21,11 +23,13 @@ from hammer2_oracle.terminal.files import JSON_START, MARKUP_START, empty_earlie
 from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.words import listed
 from hammer2_proofs.support import paths
 from hammer2_proofs.support.dask_cluster import connected
 from hammer2_proofs.support.options import scheduler_option
 
 FILE = click.Path(dir_okay=False, path_type=Path)
+LIST_WIDTH = 120
 
 
 def _require_current_install() -> None:
@@ -39,21 +43,31 @@ def _require_current_install() -> None:
 def _list(steps: Sequence[Step], *, verbose: bool) -> None:
     width = max((len(step.name) for step in steps), default=0)
     for step in steps:
-        click.echo(f"{step.name:{width}} {step.cpu_budget:>5} CPU-s  {step.obstacle or step.about}")
+        start = f"{step.name:{width}} {step.cpu_budget:>5} CPU-s  "
+        line = start + (step.obstacle or step.about)
+        # A program that reads the list expects one line for each step.
+        click.echo(fill(line, LIST_WIDTH, subsequent_indent=" " * len(start)) if sys.stdout.isatty() else line)
         if verbose and not step.obstacle:
             for command in dict.fromkeys(part.shown for part in step.parts):
                 click.echo(f"    {command}")
 
 
-def _selection(names: Sequence[str], tier: Sequence[Step], steps: Sequence[Step], *, deep: bool) -> Restriction:
-    """Describe a run that lacks some steps of its tier."""
+def _selection(
+    names: Sequence[str], tier: Sequence[Step], steps: Sequence[Step], *, deep: bool, verbose: bool
+) -> list[Restriction]:
+    """Describe a run that lacks some steps of its tier. ``verbose`` names the checks that a subject leaves out."""
+    if set(tier) <= set(steps):
+        return []
     if SUBJECTS.keys().isdisjoint(names):
-        return Restriction(f"only {len(steps)} of {len({*tier, *steps})} steps", " ".join(names) or "--quick")
+        return [Restriction(f"only {len(steps)} of {len({*tier, *steps})} steps", " ".join(names) or "--quick")]
     if paths.INSTALLED:
         full_run = f"{NAME} verify --deep" if deep else f"{NAME} verify"
     else:
         full_run = "make verify-deep" if deep else "make verify-all"
-    return Restriction(f"left to `{full_run}`: {', '.join(omissions(names, tier, steps))}", " ".join(names))
+    if verbose:
+        return [Restriction(f"left to `{full_run}`: {', '.join(omissions(names, tier, steps))}", " ".join(names))]
+    subjects = listed([subject.value for name, subject in SUBJECTS.items() if name in names])
+    return [Restriction(f"these are the main checks of {subjects}; `{full_run}` checks more")]
 
 
 @click.command("verify")
@@ -138,15 +152,18 @@ def verify(  # noqa: PLR0913 - one parameter per option
     with connected(scheduler) as cluster:
         jobs = jobs or (sum(cluster.threads.values()) if cluster else queue.default_jobs(steps))
         run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster, changed=changed, announce=announce)
-    chosen = [] if set(tier) <= set(steps) else [_selection(names, tier, steps, deep=deep or nightly)]
+    selection = partial(_selection, names, tier, steps, deep=deep or nightly)
+    earlier = []
     if reused := sum(bool(result.reused) for result in run.results):
-        chosen.append(Restriction(f"{reused} of {len(steps)} results are from earlier runs", "--changed"))
-    run = replace(run, left_out=[step for step in asked if step not in steps], chosen=chosen)
+        earlier.append(Restriction(f"{reused} of {len(steps)} results are from earlier runs", "--changed"))
+    run = replace(run, left_out=[step for step in asked if step not in steps], chosen=selection(verbose=True) + earlier)
     if report == "-":
         click.echo(outputs.as_json(run), nl=False)
     else:
         screen = Screen()
-        for line, style in summary.lines(run, verbose=verbose or bool(set(names) - set(SUBJECTS))):
+        is_detailed = verbose or bool(set(names) - set(SUBJECTS))
+        shown = replace(run, chosen=selection(verbose=is_detailed) + earlier)
+        for line, style in summary.lines(shown, verbose=is_detailed):
             screen.line(line, style)
     for path, content in files:
         write_whole(path, content(run))

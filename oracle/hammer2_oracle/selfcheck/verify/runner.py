@@ -140,14 +140,16 @@ def run_steps(
                 perform(step)
 
     def show_progress() -> None:
-        running = f"piece {queue.started}; running: {', '.join(step.name for step in queue.busy)}"
+        names = ", ".join(step.name for step in queue.busy) or "nothing"
+        running = f"now running {names} ({counted(queue.started, 'task')} started so far)"
         with announcing:
             update(0, running)
             if not sys.stderr.isatty():
-                ended = f"{len(done) - reused} of {len(runnable)} steps have ended"
+                ended = f"{len(done) - reused} of {counted(len(runnable), 'step')} finished"
                 click.echo(f"verify: {ended} after {time.monotonic() - started:.0f} s; {running}", err=True)
 
-    click.echo(f"verify: running {len(runnable)} of {len(steps)} steps with {counted(jobs, 'job')}", err=True)
+    share = "" if len(runnable) == len(steps) else f"{len(runnable)} of "
+    click.echo(f"verify: running {share}{counted(len(steps), 'step')}, {counted(jobs, 'task')} at a time", err=True)
     threads = ThreadPoolExecutor(len(runnable) or 1)
     with stopper.listening(), progress_display("steps", len(runnable)) as update, threads:
         _await([threads.submit(perform_in_turn, step) for step in runnable], show_progress)

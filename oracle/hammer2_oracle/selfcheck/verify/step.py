@@ -65,7 +65,7 @@ class Step(NamedTuple):
     """Expected CPU seconds. Exceeding them is reported, but is not a failure."""
     kind: Kind = Kind.TESTED
     about: str = ""
-    """What a pass shows, in plain words that fit on one line of the summary."""
+    """What a pass shows, as a plain sentence with its bounds and caveats."""
     needs: tuple[str, ...] = ()
     """Optional packages."""
     quick: bool = False

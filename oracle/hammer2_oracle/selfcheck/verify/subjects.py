@@ -32,9 +32,13 @@ SHARES: Final = {
     ("contracts", Subject.UPSTREAM): Share(("upstream",), 5, "The contracts of copy_contents hold on all paths"),
     ("contracts", Subject.STORE): Share(("store",), 20, "Contracts of the store's small functions hold on all paths"),
     ("interleavings", Subject.ORIGINAL): Share(("--subject", "original"), 50),
-    ("interleavings", Subject.STORE): Share(("--subject", "store"), 15, "Fixed points of a model of soft merges"),
+    ("interleavings", Subject.STORE): Share(
+        ("--subject", "store"), 15, "The invariants hold in every order of offline writes and merges, in a model"
+    ),
     ("real-cluster", Subject.ORIGINAL): Share(("--subject", "original"), 160, second_opinion="longer sequences"),
-    ("real-cluster", Subject.STORE): Share(("--subject", "store"), 10, "Short runs of real soft writes and merges"),
+    ("real-cluster", Subject.STORE): Share(
+        ("--subject", "store"), 10, "The real offline writes and merges keep the invariants in short runs"
+    ),
 }
 SECOND_OPINIONS: Final = ("every-small-configuration", "findings")
 

@@ -73,7 +73,7 @@ def _evidence(result: Result) -> list[str]:
     if refutation is None:
         shown = result.output.splitlines()[-FAILURE_LINES:]
     elif (omitted := len(refutation.example) - EXAMPLE_LINES) > 0:
-        shown = [*refutation.example[:EXAMPLE_LINES], f"... and {omitted} more lines, which --verbose shows"]
+        shown = [*refutation.example[:EXAMPLE_LINES], f"... and {counted(omitted, 'more line')}, which --verbose shows"]
     else:
         shown = refutation.example
     return [INDENT + line for line in shown]
@@ -116,7 +116,7 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
         yield from _wrapped(f"More CPU time than expected, which does not affect the result: {', '.join(slow)}", "dim")
     if not verbose and not failed:
         yield (
-            "`hammer2-cluster findings` explains the defects. --verbose adds each property and the exact bounds.",
+            "`hammer2-cluster findings` explains the C code's defects. --verbose adds the exact bounds.",
             "dim",
         )
     saving = sum(result.cpu_seconds for result in run.repeated)
@@ -132,7 +132,8 @@ def _step(result: Result, *, verbose: bool) -> Iterator[tuple[str, str]]:
     """Yield a step's lines. Its statement is shown only if it holds."""
     statement = "" if result.status else result.step.about
     style = STYLES.get(result.status, "red")
-    yield from _wrapped(f"  {result.word}  {result.step.name:{NAME_WIDTH}} {statement or described(result)}", style)
+    start = f"  {result.word}  {result.step.name:{NAME_WIDTH}} "
+    yield from _wrapped(start + (statement or described(result)), style, " " * len(start) if statement else INDENT)
     if statement and verbose:
         yield from _wrapped(INDENT + described(result), "dim")
 
@@ -156,5 +157,5 @@ def _property_tables(run: Run) -> Iterator[tuple[str, str]]:
             yield f"  {'holds' if row.upstream else 'violated':8} {row.name.replace('_', ' ')}", ""
 
 
-def _wrapped(text: str, style: str) -> Iterator[tuple[str, str]]:
-    return ((line, style) for line in wrap(text, WIDTH, subsequent_indent=INDENT, break_on_hyphens=False, max_lines=8))
+def _wrapped(text: str, style: str, indent: str = INDENT) -> Iterator[tuple[str, str]]:
+    return ((line, style) for line in wrap(text, WIDTH, subsequent_indent=indent, break_on_hyphens=False, max_lines=8))

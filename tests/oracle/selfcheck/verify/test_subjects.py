@@ -63,10 +63,16 @@ def test_a_subject_runs_nothing_of_another(verify, subject):
     assert {step["subject"] for step in json.loads(verify("--json", subject))["steps"]} == {subject}
 
 
-def test_the_last_line_names_all_that_was_left_out(verify):
-    last = verify("original").splitlines()[-1]
+def test_only_verbose_and_json_name_all_that_was_left_out(verify):
+    plain = verify("original").splitlines()[-1]
+    assert plain.startswith("passed with restrictions")
+    assert "make verify-all" in plain
+    last = verify("original", "--verbose").splitlines()[-1]
+    [restriction] = json.loads(verify("--json", "original"))["restrictions"]
     for omitted in ("upstream", "store", "cvc5", "minimal repairs", "every-small-configuration", "findings"):
         assert omitted in last
+        assert omitted in restriction["what"]
+        assert omitted not in plain
     assert "cvc5" not in verify("original", "proofs").splitlines()[-1]
     assert json.loads(verify("--json"))["restrictions"] == []
 

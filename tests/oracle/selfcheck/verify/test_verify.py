@@ -22,6 +22,7 @@ from click.testing import CliRunner
 from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
+from hammer2_oracle.cli.commands.verify import verify
 from hammer2_oracle.mutation.targets import TARGETS
 from hammer2_oracle.selfcheck.verify import evidence, outputs, process, runner, summary
 from hammer2_oracle.selfcheck.verify import steps as known
@@ -381,9 +382,16 @@ def test_every_step_has_a_unique_name_and_a_budget() -> None:
     for tier in (*known.STEPS, known.LEDGER), (*known.DEEP_STEPS, known.LEDGER):
         assert len({step.name for step in tier}) == len(tier)
     assert all(step.cpu_budget > 0 for step in steps)
-    assert sum(step.cpu_budget for step in (*known.STEPS, known.LEDGER)) <= 18 * 60
-    assert sum(step.cpu_budget for step in known.level()) <= 170 * 60
-    assert max(step.cpu_budget for step in steps) <= 20 * 60
+    assert sum(step.cpu_budget for step in known.level(deep=False, nightly=False)) <= 17 * 60
+    assert sum(step.cpu_budget for step in known.level()) <= 5 * 60 * 60
+    assert max(step.cpu_budget for step in steps) <= 40 * 60
+
+
+def test_the_estimate_of_a_deep_run_is_near_its_stored_time() -> None:
+    stored = {record.step: record.cpu_seconds for record in evidence.read(Path("data/evidence"))}
+    steps = [step for step in known.level() if step.record_name in stored]
+    measured = sum(stored[step.record_name] for step in steps)
+    assert sum(step.cpu_budget for step in steps) == pytest.approx(measured, rel=0.3)
 
 
 def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
@@ -471,8 +479,14 @@ def test_a_name_selects_the_standard_or_the_deep_form_of_a_step(arguments, name,
     assert [text.strip() for text in commands] == [part.shown for part in step.parts]
 
 
-def test_each_step_is_listed_in_a_short_line():
-    assert max(map(len, command("--list", "--deep").stdout.splitlines())) <= 120
+def test_the_list_has_a_line_for_each_step_which_is_wrapped_on_a_terminal(capsys, monkeypatch):
+    piped = command("--list", "--deep").stdout
+    assert len(piped.splitlines()) == len(known.level())
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    verify.main(["--list", "--deep"], standalone_mode=False)
+    shown = capsys.readouterr().out
+    assert shown.split() == piped.split()
+    assert max(map(len, shown.splitlines())) <= 120
 
 
 def test_the_parts_of_a_step_run_in_turn_until_one_fails():
@@ -539,9 +553,10 @@ def passing_run(text):
     return runner.Run([Result(step, Status.AGREE, text, text, 1, 1, 1, {}) for step in steps], {}, 119.9)
 
 
-def test_the_summary_of_a_passing_run_is_one_screen_without_the_steps_own_output():
+def test_the_summary_of_a_passing_run_is_short_and_without_the_steps_own_output():
     lines = [line for line, _ in summary.lines(passing_run("bounds: 7 masters " * 25))]
-    assert len(lines) <= 45
+    assert sum(not line.startswith(summary.INDENT) for line in lines) <= 45
+    assert len(lines) <= 60
     assert max(map(len, lines)) <= 100
     assert not any("7 masters" in line for line in lines)
     assert " in 2 min 00 s " in lines[-1]
@@ -553,11 +568,11 @@ def test_verbose_adds_the_properties_and_the_bounds():
     assert "  violated quorums overlap" in screen
 
 
-def test_every_step_says_on_one_line_what_it_shows():
+def test_every_step_says_in_full_what_it_shows():
     for step in known.level():
         done = runner.Run([Result(step, Status.AGREE, "", "", 1, 1, 1, {})], {}, 1)
         assert step.about
-        assert any(line.endswith(step.about) and step.name in line for line, _ in summary.lines(done)), step.name
+        assert f"{step.name} {step.about}" in " ".join(word for line, _ in summary.lines(done) for word in line.split())
 
 
 def test_a_step_that_did_not_pass_is_not_shown_with_its_statement():
