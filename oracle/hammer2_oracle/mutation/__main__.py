@@ -1,5 +1,8 @@
 """Mutate a target, or the named parts of it, and list which check kills each mutant.
 
+A sample with a low score is followed by others, and fails only if chance cannot explain their total. With a PART,
+--least, --sample or --seconds, there is one sample, which must reach the minimum.
+
 The exit status is 1 if the score is too low, 2 if the checks cannot judge the mutants, and 3 after Ctrl-C.
 """
 
@@ -12,6 +15,7 @@ from typing import Any
 import click
 
 from hammer2_cluster.core.program import python
+from hammer2_oracle.mutation.sampling import judge_samples
 from hammer2_oracle.mutation.targets import IN_TOOLS, OPERATIONS, STORE, TARGETS
 from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.runner import seconds_option
@@ -48,13 +52,25 @@ def main(target: str, least: float | None, is_kept: bool, **arguments: Any) -> N
         raise click.UsageError(f"hunt_survivors cannot search for mutants of {target}; leave out --keep")
     if INSTALLED and entry.module in IN_TOOLS:
         raise click.UsageError(f"{target} runs the project's tests; use a checkout")
+    has_defaults = least is None and options.sample is None and options.seconds is None and not options.parts
     if options.sample is None:
         options = options._replace(sample=entry.sample)
     sys.path.append(str(ROOT / "tools"))
-    report: Report = import_module(entry.module).experiment(options)
-    status = report.conclude(entry.least if least is None else least)
-    if is_kept:
-        keep([result.mutant for result in report.score.results if result.outcome is Outcome.SURVIVED], KEPT)
+
+    def run_sample(seed: int) -> Report:
+        report: Report = import_module(entry.module).experiment(options._replace(seed=seed))
+        if is_kept:
+            keep([result.mutant for result in report.score.results if result.outcome is Outcome.SURVIVED], KEPT)
+        return report
+
+    try:
+        if has_defaults and entry.sample:
+            status = judge_samples(run_sample, options.seed, entry.least)
+        else:
+            status = run_sample(options.seed).conclude(entry.least if least is None else least)
+    except KeyboardInterrupt:
+        print("stopped before the score was known", file=sys.stderr)
+        status = ExitStatus.UNDECIDED
     if status is ExitStatus.DIFFER:
         print(f"Reproduce with: {python()} {shlex.join(sys.orig_argv[1:])}")
     sys.exit(status)

@@ -100,7 +100,14 @@ def experiment(options: Options) -> Report:
     score = measure("the functions with contracts", in_workers(_judge, draw, options.jobs), draw.count)
     untried = {name for name, _ in draw.chosen[score.mutants :]}
     idle = {name for name, _ in mutants if found[name].ensures and not score.properties[name.removeprefix("original.")]}
+
+    def kills_outside_the_sample(name: str) -> bool:
+        jobs = ((name, mutant) for mutant in mutants_of(name, found[name]))
+        return any(_judge(job).outcome is Outcome.KILLED for job in jobs if job not in mutants)
+
     vacuous = idle - untried
-    not_judged = f", {len(idle - vacuous)} not judged" if idle - vacuous else ""
+    if options.seconds is None:  # an unlucky sample must not make a contract look vacuous
+        vacuous = {name for name in vacuous if not kills_outside_the_sample(name)}
+    not_judged = f", {len(idle & untried)} not judged" if idle & untried else ""
     remark = f"contracts that kill none: {', '.join(sorted(vacuous)) or 'none'}{not_judged}"
     return Report(score, draw, remark, passed=not vacuous)

@@ -29,7 +29,8 @@ def half_killed(monkeypatch):
 @pytest.mark.parametrize(
     ("options", "status", "expected"),
     [
-        ("", 1, "300 of 1000 tried (seed 20150330)\nReproduce with: "),
+        ("", 1, "than chance explains\nReproduce with: "),
+        ("--least 55", 1, "300 of 1000 tried (seed 20150330)\nReproduce with: "),
         ("--sample 0 --least 50", 0, "500 killed by a property; 1000 of 1000 tried\n"),
         ("--sample 0 --least 51", 1, "noticed by a_rule: line 0\nsurvives: line 1\n"),
         ("--keep", 2, "leave out --keep"),
