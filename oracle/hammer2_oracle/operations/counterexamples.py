@@ -6,15 +6,15 @@ the chain layer, faults included. With them the run is repeated, and recorded as
 
 from typing import Final, NamedTuple
 
+from hammer2_oracle.operations import kind
 from hammer2_oracle.operations.record import Trace
 from hammer2_oracle.operations.recorder import record_case
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Counterexample, Coverage, cases, search
-from hammer2_proofs.support.paths import DATA
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 
-STORED: Final = DATA / "findings" / "operations.jsonl"
+STORED: Final = kind.STORED
 """One trace for each repair, recorded with all other repairs in force."""
 MAX_BAD: Final = 2
 """The maximum number of injected faults. Every repair has a counterexample with fewer."""

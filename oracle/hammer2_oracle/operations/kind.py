@@ -6,6 +6,7 @@ trace, replay it on the reference, and draw the first difference.
 """
 
 from collections.abc import Iterator, Sequence
+from functools import cache
 from typing import Any, Final
 
 import msgspec
@@ -19,7 +20,11 @@ from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.operations.trace_references import require_whole
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
+from hammer2_proofs.support.paths import DATA
+from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import Semantics
+
+STORED: Final = DATA / "findings" / "operations.jsonl"
 
 
 def decode(line: bytes) -> Trace:
@@ -78,6 +83,19 @@ def in_words(value: Any) -> str:  # noqa: ANN401 - any JSON
     return "nothing" if value is None else msgspec.json.encode(value).decode()
 
 
+def defect(trace: Trace) -> str | None:
+    """Name the finding whose stored counterexample this is."""
+    number = str(trace.id).partition(" ")[0]
+    if number not in FINDINGS or trace not in _counterexamples():
+        return None
+    return f"defect {number} shows, because the reference repeats this faulty run: {FINDINGS[number].title}"
+
+
+@cache
+def _counterexamples() -> list[Trace]:
+    return [decode(line) for line in STORED.read_bytes().splitlines()]
+
+
 KIND: Final = RecordKind(
     name="operation trace",
     decode=decode,
@@ -85,4 +103,5 @@ KIND: Final = RecordKind(
     judge=judge,
     draw=draw,
     identify=lambda trace: str(trace.id),
+    defect=defect,
 )

@@ -78,6 +78,8 @@ class Tally:
     options: tuple[str, ...] = ()
     """Further options that a command needs to repeat this check."""
     restrictions: list[Restriction] = field(default_factory=list)
+    defects: list[str] = field(default_factory=list)
+    """The known defects that show in the records that agree."""
 
     @property
     def skipped(self) -> int:
@@ -176,6 +178,7 @@ def check(
                 unanswered[batch[0].file] += _count_unanswered(batch)
                 restrictions = _restrictions_of(batch[0].kind, agreeing.values(), accept)
                 tally.restrictions = list(dict.fromkeys([*tally.restrictions, *restrictions]))
+                tally.defects += _defects_in(batch[0].kind, agreeing.values())
                 watcher.advance(bytes_read, len(batch))
     except KeyboardInterrupt:
         tally.interrupted = True
@@ -194,6 +197,11 @@ def _restrictions_of(kind: RecordKind, agreeing: Iterable[Row], accept: Sequence
     if kind.restrictions:
         for row in agreeing:
             yield from kind.restrictions(row.record, accept)
+
+
+def _defects_in(kind: RecordKind, agreeing: Iterable[Row]) -> Iterator[str]:
+    if kind.defect:
+        yield from filter(None, (kind.defect(row.record) for row in agreeing))
 
 
 def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Semantics | Repairs) -> Semantics | Repairs:

@@ -63,6 +63,8 @@ def show(tally: Tally, command: str | None, again: str, of_histories: ExitStatus
     if tally.unreadable:
         text += f"; {tally.unreadable_places.total():,} unreadable"
     screen.line(text, "bold red" if tally.status else "bold green")
+    for defect in dict.fromkeys(tally.defects):
+        screen.line(defect, "bold red")
     show_restrictions(worst(tally.status, of_histories), tally.restrictions)
     if command:
         screen.line(f"Reproduce with: {command}")

@@ -6,11 +6,14 @@ an assertion fails.
 """
 
 import json
+from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 import click
 
 from hammer2_cluster.decisions import Decision
+from hammer2_cluster.original.resolve import configured_masters
 from hammer2_oracle.decision.explanation import (
     KKASSERTS,
     Explanation,
@@ -22,7 +25,8 @@ from hammer2_oracle.decision.explanation import (
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
 from hammer2_spec.original.decision.notation import draw, format_flags, format_focus
-from hammer2_spec.original.semantics import SEED, Semantics, describe
+from hammer2_spec.original.findings import FINDINGS, Finding
+from hammer2_spec.original.semantics import RESOLVE_REPAIRS, SEED, Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 
 
@@ -57,9 +61,32 @@ def show(configuration: Configuration, explanation: Explanation, decision: Decis
     screen.line(f"flags     {format_flags(verdict.flags)}")
     if not verdict.outcome:
         screen.line(f"access    {access_in_words(explanation)}")
+    for number, finding in _defects(configuration, decision, semantics):
+        screen.line(f"defect    {number} shows here: the repair {finding.repair} changes this decision", "bold red")
+    if note := _raised_count(configuration, semantics):
+        screen.line(f"note      {note}")
     with_all_masters_counted = semantics._replace(counted_masters=True)
     if semantics != SEED and decision.implementation(*configuration, with_all_masters_counted) != verdict:
         screen.line("note      pfs_nmasters is below the number of masters (F44); counted_masters changes the decision")
+
+
+def _defects(configuration: Configuration, decision: Decision, semantics: Semantics) -> Iterator[tuple[str, Finding]]:
+    """Yield the findings whose repair alone changes a verdict that differs from the repaired one."""
+    decide = partial(decision.implementation, *configuration)
+    verdict = decide(semantics)
+    if verdict == decide(semantics._replace(**dict.fromkeys(RESOLVE_REPAIRS, True))):
+        return
+    for number, finding in FINDINGS.items():
+        if finding.repair in RESOLVE_REPAIRS and decide(semantics._replace(**{finding.repair: True})) != verdict:
+            yield number, finding
+
+
+def _raised_count(configuration: Configuration, semantics: Semantics) -> str | None:
+    """Say so if the quorum is computed from another number of masters than the given one."""
+    given, masters = configuration.pfs_nmasters, configured_masters(configuration.slots)
+    if not semantics.counted_masters or given is None or given >= masters:
+        return None
+    return f"pfs_nmasters is {given}, but the repair counted_masters raises it to the number of masters, {masters}"
 
 
 def summary(
@@ -68,6 +95,7 @@ def summary(
     """Return the object that ``--json`` prints."""
     slots, pfs_nmasters, prior, flags = configuration
     verdict, agreed, needed, parts, focus_why, _, error_why, access_why = explanation
+    note = _raised_count(configuration, semantics)
     return {
         "command": "resolve",
         "decision": decision.name,
@@ -97,7 +125,7 @@ def summary(
         "readable": bool(verdict.flags & CLUSTER_RDOK),
         "writable": bool(verdict.flags & CLUSTER_WROK),
         "access_why": access_why or None,
-    }
+    } | ({"note": note} if note else {})
 
 
 def focus_as_json(focus: int | None) -> int | str | None:

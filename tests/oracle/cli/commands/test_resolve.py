@@ -284,3 +284,12 @@ def test_a_note_says_when_a_set_of_repairs_lets_a_minority_decide(semantics, lac
     result = CliRunner().invoke(main, words)
     assert result.exit_code == 0
     assert ("F44" in result.stdout) == (lacks_the_repair and too_low)
+
+
+@pytest.mark.parametrize("output", [[], ["--json"]])
+@pytest.mark.parametrize("semantics", ["original", "repaired", "repaired-2"])
+@pytest.mark.parametrize("nmasters", range(4))
+def test_a_raised_number_of_masters_is_reported(output, semantics, nmasters):
+    words = ["resolve", *output, f"--semantics={semantics}", f"--nmasters={nmasters}", "master:6", "master:5"]
+    shown = CliRunner().invoke(main, words).stdout
+    assert (f"pfs_nmasters is {nmasters}," in shown) == (semantics == "repaired-2" and nmasters < 2)
