@@ -3,18 +3,30 @@
 import io
 import json
 import sys
+from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
+from typing import Final
 
 import click
 
 from hammer2_cluster.core.streams import Target
-from hammer2_cluster.store.api.reader import Reader
+from hammer2_cluster.store.api.reader import Reader, Rescue
+from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.files.directory import printable, shown
+from hammer2_cluster.store.files.pfs import LABEL
+from hammer2_cluster.store.files.view import View
+from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_oracle.cli.store.directory import byte_progress, complete, name_in_json, name_of
 from hammer2_oracle.terminal.files import sync_output
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.status import ExitStatus
+
+REWRITE: Final = (
+    "get any file that you still need from the masters, and write the lost files again with 'store put --soft'; "
+    "use 'store rm --soft' only on an entry 'damaged-0x...' that remains, and then run 'store merge'"
+)
 
 
 def _standard_output() -> Target:
@@ -39,6 +51,15 @@ def copy_out(reader: Reader, directory: Path, name: str, file: Path | None, labe
                 reader.download(name_of(name), target, snapshot=snapshot, progress=counter.advance)
 
 
+def _advice_for_one_node(damaged: Sequence[bytes], label: str | None, view: View) -> list[str]:
+    """Say what to do about each damaged entry of a node that was read alone."""
+    advice = dict.fromkeys(damaged, "is damaged on this node; read it from the others, and run 'store resync'")
+    if isinstance(view, SoftView) and (label is None or name_of(label) == LABEL):
+        for name in advice.keys() & view.pending_names():
+            advice[name] = f"is a pending write that cannot be read; {view.remedy if view.doubt else REWRITE}"
+    return [f"{shown(name)} {text}" for name, text in advice.items()]
+
+
 def show_listing(reader: Reader, label: str | None, json_fields: dict[str, object] | None) -> ExitStatus:
     """Print the files, as JSON if there are fields for it. Damage is named, and makes the status 1."""
     sizes, damaged, is_complete = reader.listing(snapshot=None if label is None else name_of(label))
@@ -50,8 +71,13 @@ def show_listing(reader: Reader, label: str | None, json_fields: dict[str, objec
         click.echo(
             json.dumps(json_fields | {"files": rows, "damaged": [*map(name_in_json, damaged)], "complete": is_complete})
         )
-    for name in damaged:
-        complain(f"{shown(name)} is damaged on every node present; reconnect a node that has it, or remove it")
+    if damaged and isinstance(reader, SoftMember | Rescue):
+        # Other nodes may have these files whole, so a removal could destroy good data.
+        for advice in reader._read(None, partial(_advice_for_one_node, damaged, label)):  # noqa: SLF001 - not public
+            complain(advice)
+    else:
+        for name in damaged:
+            complain(f"{shown(name)} is damaged on every node present; reconnect a node that has it, or remove it")
     if not is_complete:
         complain("files may be missing from this list: a directory block is lost")
     return ExitStatus.AGREE if is_complete and not damaged else ExitStatus.DIFFER
