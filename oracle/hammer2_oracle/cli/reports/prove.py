@@ -139,6 +139,8 @@ def _show(result: Result, screen: Screen, before: str) -> None:
     answer, name = result.status.value, result.name
     if result.lemma and not bad:
         answer, name = "lemma", f"{name} (shows only {result.lemma})"
+    if result.needed_for:
+        name += f" (needed for {result.needed_for})"
     line = f"{answer:<9} {result.solver:<4} {result.seconds:7.2f} s  {name}"
     screen.line(line, "bold red" if bad else "")
     several_lines = "\n" in result.detail

@@ -117,6 +117,8 @@ class Obligation:
     """If it is refuted and has no program to run, looks for a failing run. Returns that, or an empty string."""
     inconclusive: str = ""
     """Why a model alone refutes nothing, if that is so. Only a failing run refutes it then."""
+    needed_for: str = ""
+    """The property that rests on it, if its name does not say so."""
 
     def __post_init__(self) -> None:
         if not self.solvers:
@@ -135,6 +137,8 @@ class Result:
     detail: str = ""
     """The counterexample, or why the solver gave up."""
     lemma: str = ""
+    """As in the obligation."""
+    needed_for: str = ""
     """As in the obligation."""
 
 
@@ -182,7 +186,8 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
     started = time.process_time()
 
     def result(status: Status, detail: str = "") -> Result:
-        return Result(obligation.name, solver, status, time.process_time() - started, detail, obligation.lemma)
+        seconds = time.process_time() - started
+        return Result(obligation.name, solver, status, seconds, detail, obligation.lemma, obligation.needed_for)
 
     if obligation.stratified and (reason := outside_fragment([*obligation.hypotheses, negation(obligation.goal)])):
         return result(Status.UNDECIDED, f"outside the decidable fragment: {reason}")

@@ -41,7 +41,7 @@ def compare(runs: int, seed: int) -> ExitStatus:
 
 def prove_group(group: str) -> int:
     """Discharge the lemmas, or the obligations of one operation, and return their number. Raises NotPassed."""
-    print(f"votes: proving {group}")
+    print(f"votes: proving {'the lemmas that the properties rest on' if group == 'lemma' else group}")
     count = 0
     for obligation in obligations(lambda name: _group_of(name) == group):
         result = discharge(obligation, timeout=QUERY_SECONDS)
@@ -49,6 +49,8 @@ def prove_group(group: str) -> int:
             verdict = f"{result.status.value}: {result.name}"
             if result.status is Status.REFUTED:
                 verdict = f"violated: {result.detail.splitlines()[0]}"
+            if result.needed_for:
+                verdict += f" (a lemma for {result.needed_for})"
             raise NotPassed(
                 f"{BROKEN_RULE * (result.status is Status.REFUTED)}{result.detail}\n"
                 f"votes, repaired-2: {verdict}\n"

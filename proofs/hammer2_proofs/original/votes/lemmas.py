@@ -23,6 +23,7 @@ from hammer2_proofs.original.votes.facts import (
 from hammer2_proofs.original.votes.inputs import BOOL, INT, Field, any_set, any_slot, for_each_node
 from hammer2_spec.original.decision.configuration import Quorum, Slot
 from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.votes import properties
 from hammer2_spec.original.votes.situation import Roster
 from hammer2_spec.original.votes.terms import is_more_than_half, within_reach
 from hammer2_spec.vocabulary import PfsType
@@ -115,6 +116,8 @@ class Lemma(NamedTuple):
 
     holds: Callable[..., bool]
     instance: Callable[[Any], Instance]
+    needed_for: Callable[..., bool]
+    """One of the properties whose proofs rest on it."""
     is_for_any_size: bool = False
     """Whether it follows from ``majorities_overlap`` in first-order logic. The others are proved for each size."""
 
@@ -154,10 +157,10 @@ def _a_configuration_and_a_quorum(count: int) -> Instance:
 
 
 LEMMAS: Final = (
-    Lemma(majorities_overlap, _two_sets),
-    Lemma(agreeing_finds_the_majority, _a_vote, is_for_any_size=True),
-    Lemma(votes_for_counts_the_holders, _slots_and_a_tid),
-    Lemma(quorum_finds_the_majority, _slots_and_a_set),
-    Lemma(choose_finds_the_best, _a_configuration_and_a_quorum),
-    Lemma(resolve_chooses_by_the_quorum, _a_configuration),
+    Lemma(majorities_overlap, _two_sets, properties.two_clients_get_the_same_answer),
+    Lemma(agreeing_finds_the_majority, _a_vote, properties.the_answer_has_won_a_vote, is_for_any_size=True),
+    Lemma(votes_for_counts_the_holders, _slots_and_a_tid, properties.a_majority_agrees_with_the_focus),
+    Lemma(quorum_finds_the_majority, _slots_and_a_set, properties.a_majority_agrees_with_the_focus),
+    Lemma(choose_finds_the_best, _a_configuration_and_a_quorum, properties.the_focus_is_the_best_member),
+    Lemma(resolve_chooses_by_the_quorum, _a_configuration, properties.the_focus_is_the_best_member),
 )

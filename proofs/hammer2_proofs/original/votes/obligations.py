@@ -78,12 +78,8 @@ class _Question(NamedTuple):
 def obligations(wanted: Wanted = anything) -> Iterator[Obligation]:
     """Yield the lemmas, and then the properties by operation."""
     for lemma in LEMMAS:
-        name = f"lemma: {lemma.holds.__name__}"
-        if not lemma.is_for_any_size:
-            names = {count: f"{name}, {count} member{'s' * (count > 1)}" for count in SIZES}
-            yield from (_lemma_of_size(lemma, names[count], count) for count in SIZES if wanted(names[count]))
-        elif wanted(name):
-            yield _first_order(name, partial(_any_size_lemma, lemma), partial(_lemma_of_size, lemma, name))
+        needed_for = f"the property {lemma.needed_for.__name__}, among others"
+        yield from (replace(obligation, needed_for=needed_for) for obligation in _of_lemma(lemma, wanted))
     for operation in OPERATIONS:
         claims = _Claims(operation, None)
         for prop in PROPERTIES:
@@ -134,6 +130,15 @@ def _confirmed(holds: Callable[[], bool], text: str) -> str:
 
 
 # ---- lemmas
+
+
+def _of_lemma(lemma: Lemma, wanted: Wanted) -> Iterator[Obligation]:
+    name = f"lemma: {lemma.holds.__name__}"
+    if not lemma.is_for_any_size:
+        names = {count: f"{name}, {count} member{'s' * (count > 1)}" for count in SIZES}
+        yield from (_lemma_of_size(lemma, names[count], count) for count in SIZES if wanted(names[count]))
+    elif wanted(name):
+        yield _first_order(name, partial(_any_size_lemma, lemma), partial(_lemma_of_size, lemma, name))
 
 
 def _any_size_lemma(lemma: Lemma) -> _Question:

@@ -373,3 +373,15 @@ def test_the_timeout_reaches_every_query(seconds: float, words: list[str], monke
     monkeypatch.setattr("hammer2_proofs.engines.smt.obligations.time", clocks)
     run(*words, "--timeout", str(seconds))
     assert set(limits) == {seconds * 1000}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "needed_for"),
+    [
+        ("operation-votes: lemma: majorities_overlap, 1 member", "two_clients_get_the_same_answer"),
+        ("induction: configured_masters", "resolve equals its specification"),
+    ],
+)
+def test_a_lemma_names_the_property_that_rests_on_it(name, needed_for):
+    assert needed_for in run(name, "--solver", "z3").stdout.splitlines()[0]

@@ -10,7 +10,9 @@ from hammer2_proofs import proving
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_proofs.engines.smt.obligations import NotReproduced, Status, discharge
 from hammer2_proofs.original.votes import obligations as module
+from hammer2_proofs.original.votes.__main__ import prove_group
 from hammer2_proofs.original.votes.obligations import counterexample, obligations, of_size
+from hammer2_proofs.support.pieces import NotPassed
 from hammer2_spec.original.semantics import REPAIRED_2, SEED
 from hammer2_spec.original.votes.properties import PROPERTIES
 from tests.support.marks import first_in_ci
@@ -110,3 +112,12 @@ def test_the_properties_are_not_offered_for_the_original():
     assert len(proving.obligations(["operation-votes: parent: two_clients"], REPAIRED_2, lift=False)) == 1
     with pytest.raises(ValueError, match="operation-votes needs all repairs"):
         proving.obligations(["operation-votes: parent: two_clients"], SEED, lift=False)
+
+
+@pytest.mark.slow
+def test_a_failing_lemma_names_a_property_that_rests_on_it(monkeypatch):
+    monkeypatch.setattr(module, "LEMMAS", [lemma for lemma in module.LEMMAS if "best" in lemma.holds.__name__])
+    with injected(Edit(f"{FACTS}:the_focus_is_the_best_candidate", "verdict.error == focus.error", "False")):
+        with pytest.raises(NotPassed, match="the_focus_is_the_best_member"):
+            prove_group("lemma")
+        assert discharge(named("lock: the_focus_is_the_best_member")).status is not Status.PROVED
