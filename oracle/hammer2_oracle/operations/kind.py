@@ -83,10 +83,10 @@ def in_words(value: Any) -> str:  # noqa: ANN401 - any JSON
     return "nothing" if value is None else msgspec.json.encode(value).decode()
 
 
-def defect(trace: Trace) -> str | None:
-    """Name the finding whose stored counterexample this is."""
+def defect(trace: Trace, semantics: Semantics) -> str | None:
+    """Name the finding whose stored counterexample this is, unless it is repaired."""
     number = str(trace.id).partition(" ")[0]
-    if number not in FINDINGS or trace not in _counterexamples():
+    if number not in FINDINGS or getattr(semantics, FINDINGS[number].repair) or trace not in _counterexamples():
         return None
     return f"defect {number} shows, because the reference repeats this faulty run: {FINDINGS[number].title}"
 

@@ -178,7 +178,7 @@ def check(
                 unanswered[batch[0].file] += _count_unanswered(batch)
                 restrictions = _restrictions_of(batch[0].kind, agreeing.values(), accept)
                 tally.restrictions = list(dict.fromkeys([*tally.restrictions, *restrictions]))
-                tally.defects += _defects_in(batch[0].kind, agreeing.values())
+                tally.defects += _defects_in(batch[0].kind, agreeing.values(), applied)
                 watcher.advance(bytes_read, len(batch))
     except KeyboardInterrupt:
         tally.interrupted = True
@@ -199,9 +199,9 @@ def _restrictions_of(kind: RecordKind, agreeing: Iterable[Row], accept: Sequence
             yield from kind.restrictions(row.record, accept)
 
 
-def _defects_in(kind: RecordKind, agreeing: Iterable[Row]) -> Iterator[str]:
+def _defects_in(kind: RecordKind, agreeing: Iterable[Row], semantics: Semantics | Repairs) -> Iterator[str]:
     if kind.defect:
-        yield from filter(None, (kind.defect(row.record) for row in agreeing))
+        yield from filter(None, (kind.defect(row.record, semantics) for row in agreeing))
 
 
 def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Semantics | Repairs) -> Semantics | Repairs:

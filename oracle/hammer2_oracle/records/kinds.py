@@ -64,8 +64,8 @@ class RecordKind(NamedTuple):
     """Returns whether a record holds anything to compare. None if the format ensures that."""
     restrictions: Callable[[Any, Collection[str]], Iterable[Restriction]] | None = None
     """Yields what a record that agrees has left out, given the values of ``--accept``."""
-    defect: Callable[[Any], str | None] | None = None
-    """Names the known defect that the reference shows by agreeing with a record."""
+    defect: Callable[[Any, Any], str | None] | None = None
+    """Names the known defect that the reference shows by agreeing with a record under some semantics."""
 
 
 class Contradiction(AssertionError):

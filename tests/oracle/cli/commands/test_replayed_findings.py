@@ -8,8 +8,11 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.operations.kind import STORED
+from hammer2_oracle.vote.explanation import command_line
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.upstream.vote.findings import FINDINGS as VOTE_FINDINGS
+from hammer2_spec.upstream.vote.repairs import UPSTREAM
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 RUNS = STORED.read_text().splitlines()
@@ -23,7 +26,7 @@ def output(command, stdin=None):
 @pytest.mark.parametrize("number", FINDINGS)
 def test_a_replay_names_its_defect(number):
     by_semantics = {}  # of a pair of calls, only one needs to be wrong
-    for line, command in REPLAY.findall(output(f"findings {number}")):
+    for line, command in REPLAY.findall((ROOT / f"docs/reference/findings/{number}.md").read_text()):
         run = RUNS[int(line) - 1] if line else None
         semantics = re.search(r"--semantics \S+", command)[0]
         by_semantics[semantics] = by_semantics.get(semantics, "") + output(command, run)
@@ -34,7 +37,8 @@ def test_a_replay_names_its_defect(number):
 
 @pytest.mark.parametrize("number", VOTE_FINDINGS)
 def test_a_replay_of_the_vote_names_its_defect(number):
-    commands = REPLAY.findall(output(f"findings {number}").partition("Counterexample in")[2])
+    examples = VOTE_FINDINGS[number].examples.values()
+    commands = REPLAY.findall("\n".join(f"$ {command_line(case, UPSTREAM)}" for case in examples))
     assert commands
     assert all(re.search(f"violates .*{number}", output(command)) for _, command in commands)
 

@@ -55,6 +55,7 @@ def test_the_example_in_the_manual_prints_the_documented_output() -> None:
         "error     0",
         "flags     0x4 LOCKED",
         "access    none",
+        "defect    F07 shows here: the repair no_focus_error changes this decision",
     ]
 
 
