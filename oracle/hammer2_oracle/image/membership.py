@@ -56,7 +56,7 @@ def membership(images: Sequence[Image], name: str | None, nmasters: int | None) 
     if nodes is None and name is not None and any(image.lost for image in images):
         nodes = [(index, None) for index in range(len(images))]
     if not 2 <= len(nodes or images) <= MAXCLUSTER:
-        found = f"{len(nodes)} members" if nodes and len(nodes) > len(images) else len(images)
+        found = counted(len(nodes), "member") if nodes and len(nodes) > len(images) else len(images)
         raise ImageError(f"expected 2 to {MAXCLUSTER} images, got {found}")
     if nodes is None:
         labels = dict.fromkeys(label for image in images for label in image.filesystems)

@@ -14,6 +14,7 @@ from typing import Final
 from hammer2_oracle.mutation import traces_by_reading
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import OPERATIONS
+from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vectors.branches import Replayed
 from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
@@ -86,7 +87,9 @@ def is_defined_in(module: ModuleType, name: str) -> bool:
 def result_of(judge: Judge, trial: Trial) -> MutantResult:
     """Return a trial as it counts in the score. Only a kill with all repairs is evidence for a claim."""
     if trial.outcome is not Outcome.KILLED:
-        return MutantResult(trial.mutant, trial.outcome, detail=f"{trial.mutant.function}; {trial.tried} cases")
+        return MutantResult(
+            trial.mutant, trial.outcome, detail=f"{trial.mutant.function}; {counted(trial.tried, 'case')}"
+        )
     check = check_of(trial.operation) if judge.semantics == REPAIRED_2 else ""
     return MutantResult.of(trial.mutant, check, Outcome.KILLED)
 

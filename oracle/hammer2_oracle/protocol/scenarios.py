@@ -21,6 +21,7 @@ from hammer2_oracle.protocol.record import Cluster, Event, ProtocolTrace
 from hammer2_oracle.protocol.stories import STORIES
 from hammer2_oracle.protocol.walks import event, walk
 from hammer2_oracle.records.branch_coverage import Branch
+from hammer2_oracle.terminal.words import counted
 from hammer2_spec.store.protocol.state import State
 
 CLUSTERS: Final[dict[str, Cluster]] = {
@@ -171,7 +172,7 @@ def _keep_refusals(
         if new:
             found.refusing |= new
             bare = [Event(event.action, event.index) for event in events]
-            text = f"{name}: {title(action, index)} after {len(events)} events"
+            text = f"{name}: {title(action, index)} after {counted(len(events), 'event')}"
             found.refused.append(ProtocolTrace(text, rules.cluster, [*bare, Event(action, list(index))]))
 
 

@@ -16,6 +16,7 @@ from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.semantics import SEED, Semantics, is_repaired
 from hammer2_spec.upstream.sync import repairs as of_sync
 from hammer2_spec.upstream.vote import repairs as of_vote
@@ -99,7 +100,7 @@ class Tally:
     def expect(self, records: int | None, files: Sequence[str], others: int = 0) -> None:
         """Note a wrong number of records, if one is required. ``others`` were counted elsewhere."""
         if records is not None and not self.interrupted and (count := self.records + others) != records:
-            self.note(Unreadable(" ".join(files), None, None, f"{count:,} records, expected {records:,}"))
+            self.note(Unreadable(" ".join(files), None, None, f"{counted(count, 'record')}, expected {records:,}"))
 
     def note(self, unreadable: Unreadable) -> None:
         """Count an unreadable place, and keep it if it is among the first of its file."""

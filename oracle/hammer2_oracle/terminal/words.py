@@ -3,16 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
+from hammer2_proofs.support.words import counted as counted  # noqa: PLC0414 - the proofs need it too
+
 LONGEST: Final = 600
 """The maximum length of a message."""
-
-
-def counted(number: int, noun: str) -> str:
-    """Format a count with a regular noun: ``1 record``, ``2,000 records``."""
-    if number == 1:
-        return f"1 {noun}"
-    plural = f"{noun[:-1]}ies" if noun.endswith("y") else f"{noun}s"
-    return f"{number:,} {plural}"
 
 
 def listed(words: Sequence[str]) -> str:

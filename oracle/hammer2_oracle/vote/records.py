@@ -11,6 +11,7 @@ from msgspec import UNSET, Meta, Struct, UnsetType
 from msgspec.structs import astuple
 
 from hammer2_oracle.decision.record import I32, U8, U32, SlotIndex, Tid
+from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.references import Counted
 from hammer2_spec.upstream.vote.calls import Call, Chain, Collected, Entry, Event, Result, Run, Slot
 from hammer2_spec.upstream.vote.constants import PFSBOUNDARY, TOP
@@ -229,14 +230,16 @@ def answers_of(case: Call | Run, output: CheckOutput | Sequence[CollectOutput]) 
         fed = accumulate(event.kind == "feed" and event.entry.chain.key is not None for event in case.events)
         chains = [count for count, event in zip(fed, case.events, strict=True) if event.kind == "collect"]
         if len(output) != len(chains):
-            raise ValueError(f"{len(output)} answers for {len(chains)} collects")
+            raise ValueError(f"{counted(len(output), 'answer')} for {len(chains)} collects")
         slots = len(case.types)
         answers = tuple(map(_collected, output, chains))
     else:
         raise ValueError("expected an object for each check, and an array for each collect")  # noqa: TRY004 - bad input
     for answer in answers:
         if len(answer.slot_flags) != slots or answer.focus not in (None, *range(slots)):
-            raise ValueError(f"focus {answer.focus} and {len(answer.slot_flags)} slot flags for {slots} slots")
+            raise ValueError(
+                f"focus {answer.focus} and {len(answer.slot_flags)} slot flags for {counted(slots, 'slot')}"
+            )
     return answers
 
 

@@ -36,6 +36,7 @@ from hammer2_proofs.c_prover.statements import Translator
 from hammer2_proofs.c_prover.tokens import Sources
 from hammer2_proofs.c_prover.words import UNSET, Word
 from hammer2_proofs.engines.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation, optional
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
 from hammer2_spec.upstream.vote.calls import Call, Result
 from hammer2_spec.upstream.vote.notation import RANGES
@@ -246,7 +247,9 @@ class _Caller:
         for step in steps:
             if isinstance(step, int) and isinstance(type, Array):
                 if step >= type.length:
-                    raise Unsupported(self._place, f"{address} has room for {type.length} slots; lower --slots")
+                    raise Unsupported(
+                        self._place, f"{address} has room for {counted(type.length, 'slot')}; lower --slots"
+                    )
                 address = address.at(Index(step, type.length))
                 type = type.element
             elif isinstance(step, str) and isinstance(type, Struct) and self._function.unit.member(type.tag, step):

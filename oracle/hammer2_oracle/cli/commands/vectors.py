@@ -23,6 +23,7 @@ from hammer2_oracle.terminal.options import (
 )
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_option, closing_lines, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.options import seed_option, usable_cores
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.upstream.vote.repairs import Repairs
@@ -106,7 +107,7 @@ def vectors(  # noqa: PLR0913 - one for each option
         made.append(part)
         if not as_json:
             verdict = "accepted" if part.accept else "rejected"
-            click.echo(f"{out / part.name}: {len(part.lines):,} records, each to be {verdict}")
+            click.echo(f"{out / part.name}: {counted(len(part.lines), 'record')}, each to be {verdict}")
     text = manifest(made, semantics, seed, size)
     (out / FILE).write_bytes(text)
     if itf:

@@ -67,7 +67,7 @@ def printed(
     console = Console(highlight=False, markup=False, width=None if sys.stdout.isatty() else WIDE)
     console.print(f"{found.model.name}: {', '.join(parameters(found.model))}")
     console.print(
-        f"{found.states:,} states{' up to symmetry' if found.symmetry else ''}, {found.transitions:,} transitions, "
+        f"{counted(found.states, 'state')}{' up to symmetry' if found.symmetry else ''}, {counted(found.transitions, 'transition')}, "
         f"depth {found.depth}, {found.seconds:.1f} s"
     )
     if verbose:
@@ -100,7 +100,7 @@ def verdict(found: "Found", result: Mapping[str, Any], restrictions: Sequence[Re
     if result["never"]:
         return "failed: an action or witness was never reached: the bounds are too small, or the model is wrong"
     if not found.complete:
-        covered = f"all states within {found.depth} steps are found, the last {found.frontier:,} of them not checked"
+        covered = f"all states within {counted(found.depth, 'step')} are found, the last {found.frontier:,} of them not checked"
         return f"undecided: {found.stopped}; {covered}"
     if not result["complete"]:
         return f"undecided: {result['stopped']}"
@@ -132,7 +132,7 @@ def _counts(console: "Console", found: "Found", result: Mapping[str, Any]) -> No
     witnesses = Table("witness", "reached after", box=None)
     unreached = "never" if found.complete else "not so far"
     for name, steps in result["witnesses"].items():
-        witnesses.add_row(for_display(name), unreached if steps is None else f"{steps} steps")
+        witnesses.add_row(for_display(name), unreached if steps is None else counted(steps, "step"))
     console.print(witnesses)
 
 
@@ -146,7 +146,7 @@ def _verdicts(
         elif verbose or not (broken or stuck):
             console.print(f"{'holds' if found.complete else 'so far'}: {for_display(name)}")
     for failure in stuck or ():
-        console.print(f"NO PROGRESS: {for_display(failure.what)} ({failure.states:,} states)")
+        console.print(f"NO PROGRESS: {for_display(failure.what)} ({counted(failure.states, 'state')})")
     if stuck == [] and found.complete and not broken and found.model.goal is not None:
         console.print(f"holds: once faults stop, this is reachable: {for_display(stable_name(found.model.goal))}")
         console.print("holds: there is no deadlock before it")
@@ -161,7 +161,7 @@ def _invariants(found: "Found") -> list[Callable[..., bool]]:
 def _print_violation(console: "Console", found: "Found", names: Sequence[str], trace: "Trace") -> None:
     from hammer2_proofs.engines.explorer.table import whole
 
-    console.print(f"\nviolated after {len(trace.steps)} steps: {for_display('; '.join(names))}")
+    console.print(f"\nviolated after {counted(len(trace.steps), 'step')}: {for_display('; '.join(names))}")
     for invariant in _invariants(found):
         if stable_name(invariant) in names:
             console.print(f"expected: {_description(invariant)}")
@@ -179,7 +179,7 @@ def _print_stuck(
         console.print(f"expected eventually: {_description(found.model.goal)}")
     draw(console, found.model, trace, () if cycle else [whole(found.model, trace)])
     if cycle:
-        console.print(f"\na cycle of {len(cycle.steps)} steps can repeat forever from there")
+        console.print(f"\na cycle of {counted(len(cycle.steps), 'step')} can repeat forever from there")
         draw(console, found.model, cycle)
 
 

@@ -21,6 +21,7 @@ from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, script
 from hammer2_proofs.engines.smt.obligations import Status as Answer
 from hammer2_proofs.engines.smt.values import negation
@@ -131,7 +132,7 @@ def export(asked: Sequence[Obligation], directory: Path, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps({"command": "prove --smt2", "directory": str(directory), "scripts": len(asked)}))
         return
-    click.echo(f"{len(asked):,} scripts in {directory}: unsat is proved")
+    click.echo(f"{counted(len(asked), 'script')} in {directory}: unsat is proved")
 
 
 def _show(result: Result, screen: Screen, before: str) -> None:

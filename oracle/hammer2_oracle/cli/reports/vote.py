@@ -15,6 +15,7 @@ from hammer2_oracle.terminal.options import reproduce
 from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Case
 from hammer2_proofs.upstream.vote.exploration import BOUNDS, explore
@@ -55,7 +56,7 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
         found = {**{name: run for name, run in counterexamples.items() if name in wanted}, **found}
         if len(found) == len(wanted):
             break
-    lines = [f"{bounds}: {count:,} states" for bounds, count in states.items()]
+    lines = [f"{bounds}: {counted(count, 'state')}" for bounds, count in states.items()]
     for name in wanted:
         lines += [f"refuted   {name}", *_indented(found[name], repairs)] if name in found else [f"explored  {name}"]
     restrictions = [Restriction("only the named properties", " ".join(names))] if names else []

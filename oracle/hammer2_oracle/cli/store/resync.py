@@ -10,6 +10,7 @@ from hammer2_cluster.store.api.opening import watch
 from hammer2_oracle.cli.store.directory import cluster_in, images, media_in
 from hammer2_oracle.cli.store.log import logged
 from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.progress import progress_display
 
 Node = NodeReport
@@ -46,7 +47,7 @@ def _in_words(node: Node) -> str:
         return f"node {node.node}: {node.why}"
     state = "in sync" if node.in_step else f"not in sync: {node.why}"
     room = f"; snapshots removed to make room: {', '.join(node.removed_snapshots)}" if node.removed_snapshots else ""
-    counts = f"{node.copied} blocks copied, {node.removed} removed, {node.skipped} skipped"
+    counts = f"{counted(node.copied, 'block')} copied, {node.removed} removed, {node.skipped} skipped"
     return f"node {node.node}: {state}, {counts}{room}"
 
 

@@ -148,7 +148,7 @@ def _lines(report: VoteReport) -> Iterator[str]:
         after = f" after {counted(report.cases, 'case')}" if report.cases else ""
         yield f"{report.decision}: failed{after}{outcome}; the port {report.stopped}"
     else:
-        yield f"{report.decision}: {report.cases:,} cases{outcome}" + f"; stopped: {report.stopped}" * bool(
+        yield f"{report.decision}: {counted(report.cases, 'case')}{outcome}" + f"; stopped: {report.stopped}" * bool(
             report.stopped
         )
 

@@ -44,6 +44,7 @@ from hammer2_oracle.conform.port.messages import (
 )
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.records.reading import key_twice
+from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.records import answers_of, input_of
 from hammer2_proofs.upstream.vote.evaluation import Answers, Case, decision_of
 from hammer2_spec.original.decision.configuration import Configuration
@@ -148,7 +149,7 @@ class Examination:
             yield configuration, reply
         reply = self._ask_one(batch[-1])
         if none_fails_alone and not isinstance(reply, ProtocolError):
-            detail = f"{misbehaved.detail}; in a batch of {len(batch)} cases, none of which fails alone"
+            detail = f"{misbehaved.detail}; in a batch of {counted(len(batch), 'case')}, none of which fails alone"
             reply = ProtocolError(misbehaved.kind, detail, by_many=True)
         yield batch[-1], reply
 
@@ -174,7 +175,7 @@ class Examination:
             return [Failed(answered.error)] * len(batch)
         if not isinstance(answered.result, list) or len(answered.result) != len(batch):
             got = len(answered.result) if isinstance(answered.result, list) else 0
-            raise misbehaved(ProtocolErrorKind.WRONG_ANSWER, f"{got} results for {len(batch)} cases")
+            raise misbehaved(ProtocolErrorKind.WRONG_ANSWER, f"{got} results for {counted(len(batch), 'case')}")
         return list(answered.result)
 
     def _answered(self, number: int) -> Answered:
@@ -214,7 +215,9 @@ class Examination:
         if voted.result is UNSET:
             return Failed(str(voted.error)) if voted.skipped is UNSET else Skipped(voted.skipped)
         if len(voted.result) != len(cases):
-            return ProtocolError(ProtocolErrorKind.WRONG_ANSWER, f"{len(voted.result)} results for {len(cases)} cases")
+            return ProtocolError(
+                ProtocolErrorKind.WRONG_ANSWER, f"{len(voted.result)} results for {counted(len(cases), 'case')}"
+            )
         try:
             return list(map(answers_of, cases, voted.result))
         except ValueError as error:
@@ -301,7 +304,7 @@ class Examination:
             detail = f"{result.ended}, expected {' or '.join(endings)}"
             raise self._implementation.misbehaved(ProtocolErrorKind.WRONG_ANSWER, detail)
         if isinstance(step, Status) and result.nodes is not UNSET and len(result.nodes) != nodes:
-            detail = f"the status of {len(result.nodes)} nodes, expected {nodes}"
+            detail = f"the status of {counted(len(result.nodes), 'node')}, expected {nodes}"
             raise self._implementation.misbehaved(ProtocolErrorKind.WRONG_ANSWER, detail)
 
     def _next_run_number(self) -> None:

@@ -34,6 +34,7 @@ from hammer2_proofs.engines.smt.values import (
     equal,
     negation,
 )
+from hammer2_proofs.support.words import counted
 
 __all__ = ["Demanded", "Flow", "Lifter", "Place", "Refused", "loops"]
 
@@ -90,7 +91,7 @@ class Lifter(Expressions):
         given = {**dict(zip(source.parameters, arguments, strict=False)), **named}
         if sorted(given) != sorted(source.parameters) or len(given) != len(arguments) + len(named):
             names = ", ".join(source.parameters)
-            raise source.refuse(source.tree, f"{len(arguments) + len(named)} arguments, not just ({names})")
+            raise source.refuse(source.tree, f"{counted(len(arguments) + len(named), 'argument')}, not just ({names})")
         if kind := class_with_own_operators(tuple(given.values())):
             raise source.refuse(source.tree, f"an argument holds a {kind.__name__}, which is no plain int or tuple")
         return self._run(source, given)

@@ -27,6 +27,7 @@ from typing import Any, Final
 
 import click
 
+from hammer2_proofs.support.words import counted
 from hammer2_spec._compat import present_name
 
 os.environ["ICONTRACT_SLOW"] = "1"  # must precede the imports, to enable the costly contracts of small functions
@@ -384,9 +385,9 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bo
     )
     open_ones = f"{undecided} undecided, " if undecided else ""
     masters = [one.masters for one in found.values() if one.function in OPERATIONS]
-    bound = f" (operations on {min(masters)} masters)" if masters else ""
+    bound = f" (operations on {counted(min(masters), 'master')})" if masters else ""
     print(
-        f"{contracts} contracts of {counts[Verdict.CONFIRMED]} functions confirmed over all paths{bound}, "
+        f"{counted(contracts, 'contract')} of {counts[Verdict.CONFIRMED]} functions confirmed over all paths{bound}, "
         f"{counts[Verdict.REFUTED]} functions refuted, {open_ones}{others} left to other checks; "
         f"contracts.toml is {'out of date' if wrong else 'current'}"
     )
@@ -410,11 +411,11 @@ def write(found: dict[str, Target], listed: Mapping[str, Entry], file: Path) -> 
         others = [] if finding.verdict is Verdict.CONFIRMED else before or [UNCHECKED]
         entries[name] = Entry(found[name].requires, found[name].ensures, others)
     if refuted:
-        print(f"{refuted} functions refuted: the list is left as it was")
+        print(f"{counted(refuted, 'function')} refuted: the list is left as it was")
         return REFUTED
     write_list(file, entries)
     confirmed = sum(not entry.checked_by for entry in entries.values())
-    print(f"{file}: {confirmed} functions confirmed, {len(entries) - confirmed} not")
+    print(f"{file}: {counted(confirmed, 'function')} confirmed, {len(entries) - confirmed} not")
     return HOLDS
 
 

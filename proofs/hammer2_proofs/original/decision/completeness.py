@@ -13,6 +13,7 @@ from hammer2_proofs.engines.smt.values import Optional, Truth, conjunction, disj
 from hammer2_proofs.original.decision.counting import Counts, implies
 from hammer2_proofs.original.decision.examples import told
 from hammer2_proofs.original.decision.inputs import any_configuration, any_verdict
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision import resolve as specification
 from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, Property
@@ -24,7 +25,7 @@ def obligations(
 ) -> Iterator[Obligation]:
     """Yield, for each wanted size, the obligation that these properties allow only one verdict."""
     for count in range(MAXCLUSTER + 1):
-        name = f"{count} slots"
+        name = counted(count, "slot")
         if not wanted(name):
             continue
         inputs = any_configuration(count)

@@ -17,6 +17,7 @@ from hammer2_proofs.engines.smt.values import Optional, conjunction, equal, opti
 from hammer2_proofs.original.decision import property_proofs
 from hammer2_proofs.original.decision.counting import Counts
 from hammer2_proofs.original.decision.inputs import any_configuration
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
 from hammer2_spec.original.decision.resolve import resolve, votes_at
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2
@@ -26,7 +27,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 def obligations(wanted: Wanted) -> Iterator[Obligation]:
     """Yield the obligations whose names are wanted."""
     for count in range(MAXCLUSTER + 1):
-        if wanted(name := f"repaired-2 decides as repaired does with the raised count, {count} slots"):
+        if wanted(name := f"repaired-2 decides as repaired does with the raised count, {counted(count, 'slot')}"):
             configuration, domain = any_configuration(count)
             # Sums make the proof slow, so Counts replaces the counting of votes by an uninterpreted function.
             lifter = Lifter({votes_at: Counts().votes_at})

@@ -20,6 +20,7 @@ from hammer2_proofs.engines.mutation.mutants import Mutant, Mutation, load, muta
 from hammer2_proofs.engines.smt.lift import Refused
 from hammer2_proofs.original.decision.killers import Bank, Kill, asked, bank, disagreement
 from hammer2_proofs.original.decision.mutant_proof import Undecided, difference, same_function, unproved_lemmas
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.configuration import Configuration, Verdict
 from hammer2_spec.original.decision.properties import PROPERTIES, Property
 from hammer2_spec.original.semantics import REPAIRED, Semantics, describe
@@ -213,7 +214,7 @@ class Summary:
         """The result in one line."""
         counts = self.counts
         return (
-            f"{'a sample of ' * self.is_sample}{len(self.fates)} mutants: {counts[ProofOutcome.REFUTED]} refuted, "
+            f"{'a sample of ' * self.is_sample}{counted(len(self.fates), 'mutant')}: {counts[ProofOutcome.REFUTED]} refuted, "
             f"{counts[ProofOutcome.EQUIVALENT]} proved equivalent, {counts[ProofOutcome.UNDECIDED]} undecided"
         )
 

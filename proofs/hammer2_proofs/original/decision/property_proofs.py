@@ -36,6 +36,7 @@ from hammer2_proofs.original.decision import counting, positions, symmetry
 from hammer2_proofs.original.decision.counting import Counts
 from hammer2_proofs.original.decision.examples import Example, drawn, judge
 from hammer2_proofs.original.decision.inputs import Inputs, any_configuration, any_semantics
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision import resolve as specification
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
 from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
@@ -210,7 +211,7 @@ def _obligations(
     for count in (0, MAXCLUSTER):
         for case in cases(prop, count):
             has_cases = len(cases(prop, count)) > 1
-            which = f"{name}: {count} slots" + (f", case {case}" if has_cases else "")
+            which = f"{name}: {counted(count, 'slot')}" + (f", case {case}" if has_cases else "")
             if count == 0 and _impossible(question(prop, semantics, 0, case).given):
                 continue  # the hypothesis excludes empty clusters
             if wanted(which):

@@ -11,6 +11,7 @@ from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import Obligation, Wanted, anything
 from hammer2_proofs.engines.smt.values import Optional, Truth, Value, conjunction, disjunction, equal
 from hammer2_proofs.original.decision.inputs import any_configuration, any_verdict
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Verdict
 from hammer2_spec.original.decision.properties import (
     PROPERTIES,
@@ -28,7 +29,7 @@ def obligations(wanted: Wanted = anything) -> Iterator[Obligation]:
         if prop.holds is the_order_of_slots_decides_only_between_equals:
             continue  # ``symmetry`` proves it for any number of slots
         for count in range(1, MAXCLUSTER):
-            name = f"{prop.name}: {count} slots and an absent one"
+            name = f"{prop.name}: {counted(count, 'slot')} and an absent one"
             if wanted(name):
                 yield Obligation(name, *_question(prop, count), lemma="that the absent slot makes no difference")
 

@@ -19,6 +19,7 @@ import click
 from hammer2_proofs.original.operations import extras
 from hammer2_proofs.original.operations.programs import ATTACHING, PROGRAMS, UNDER_A_PARENT, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, cases, search
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.semantics import REPAIRED_2
 
 MAX_BAD = 2
@@ -135,7 +136,7 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
             print(counterexample)
             return 1
         answers = "every combination of answers" if limit is None else f"up to {limit} bad answers in a run"
-        print(f"{len(by_limit[limit]):,} cases with {answers}", flush=True)
+        print(f"{counted(len(by_limit[limit]), 'case')} with {answers}", flush=True)
     for counterexample in extras.counterexamples(bounded):
         print(counterexample)
         return 1

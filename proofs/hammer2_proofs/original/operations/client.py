@@ -14,6 +14,7 @@ from hammer2_cluster.original.snapshot import CLID, FSID, snapshot
 from hammer2_proofs.original.operations.chain_model import NEW_DIRECTORY
 from hammer2_proofs.original.operations.judge import ALONE, Violation, Write
 from hammer2_proofs.original.operations.reading import Reader
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.vocabulary import (
@@ -68,7 +69,7 @@ class Client(Reader):
             self.demand(same, "Unwritable members are unchanged", f"chain {chain.id} of node {chain.hmp}")
 
     def _check_quorum(self, write: Write, done: int, rule: str) -> None:
-        self.demand(done >= self.needed(write.decides), rule, f"{done} nodes")
+        self.demand(done >= self.needed(write.decides), rule, counted(done, "node"))
 
     def modify(self, cluster: Cluster, flags: int = 0) -> bool:
         """Check modify, and return whether it succeeded."""

@@ -18,6 +18,7 @@ from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.votes.properties import PROPERTIES
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -106,9 +107,9 @@ def main(runs: int, seed: int) -> None:
     if status is ExitStatus.AGREE:
         lemmas = proved.pop("lemma")
         print(*(f"{count:3} proved of {operation}" for operation, count in proved.items()), sep="\n")
-        print(f"Tested, not proved: the operations do as their outlines do ({runs:,} runs, seed {seed})")
+        print(f"Tested, not proved: the operations do as their outlines do ({counted(runs, 'run')}, seed {seed})")
         counts = f"{len(PROPERTIES)} properties proved for 1 to {MAXCLUSTER} members ({proved.total()} obligations"
-        rest = f"{lemmas} lemmas); outlines tested in {runs:,} runs; {cpu_seconds():.0f} CPU-seconds"
+        rest = f"{lemmas} lemmas); outlines tested in {counted(runs, 'run')}; {cpu_seconds():.0f} CPU-seconds"
         print(f"votes, repaired-2: {counts}, {rest}")
     sys.exit(status)
 

@@ -22,6 +22,7 @@ from hammer2_cluster.core.program import python
 from hammer2_proofs.store.protocol.models import build
 from hammer2_proofs.support.paths import DATA
 from hammer2_proofs.support.source_hash import source_hash
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store import protocol
 from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.transition_system import Model, for_display, stable_name
@@ -97,7 +98,7 @@ def followed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]])
     for name, index in steps:
         after = actions[name].step(model.setup, found[-1], *index)
         if after is None:
-            raise ValueError(f"{name}{tuple(index)} cannot happen after {len(found) - 1} steps")
+            raise ValueError(f"{name}{tuple(index)} cannot happen after {counted(len(found) - 1, 'step')}")
         found.append(after if model.normalize is None else model.normalize(model.setup, after))
     return found
 
@@ -196,7 +197,7 @@ def format_row(row: Mapping[str, Any]) -> str:
     """Format a row as one line."""
     what = {HOLDS: f"holds ({row.get('states', 0):,} states)", STUCK: "no progress", BROKEN: "broken"}[row["standing"]]
     traces = [] if row["standing"] == HOLDS else [row, *row.get("also", ())]
-    ends = (f" after {len(trace['steps'])} steps: {trace['sentence']}" for trace in traces)
+    ends = (f" after {counted(len(trace['steps']), 'step')}: {trace['sentence']}" for trace in traces)
     return for_display(f"{describe_ablation(row)}: {what}{';'.join(ends)}")
 
 

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from hammer2_proofs.engines.explorer import calibration
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store.protocol.findings import ORIGINAL_MECHANISMS
 from hammer2_spec.store.protocol.model import ALTERNATIVE_DESCRIPTIONS, DESCRIPTIONS, protocol
 from hammer2_spec.store.protocol.state import ALTERNATIVES, MECHANISMS, UNLIMITED, Setup
@@ -86,7 +87,9 @@ def _protocol(bounds: Mapping[str, int], switches: frozenset[str]) -> Model[Any,
     slaves = bounds["slaves"]
     clients = bounds["clients"]
     if masters + slaves > PROTOCOL_NODES:
-        raise ValueError(f"{masters} masters and {slaves} slaves: expected at most {PROTOCOL_NODES} nodes")
+        raise ValueError(
+            f"{counted(masters, 'master')} and {counted(slaves, 'slave')}: expected at most {PROTOCOL_NODES} nodes"
+        )
     # A client's view is a bit mask of the nodes that it can reach.
     everything = (1 << masters + slaves) - 1
     views = (everything,) * clients

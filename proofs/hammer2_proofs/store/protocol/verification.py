@@ -26,6 +26,7 @@ from hammer2_proofs.store.protocol.models import MODELS, build, parameters
 from hammer2_proofs.support.options import report_option
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import for_display, stable_name
 
@@ -135,7 +136,7 @@ def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[s
     # No run is small enough to gain from unoptimised code.
     found = search(build(run.model, run.bounds, run.switches), symmetry=run.symmetry, memory=memory, few=0)
     result = as_object(found, traces(found))
-    problems = [f"broken after {len(v['steps'])} steps: {v['invariant']}" for v in result["violations"]]
+    problems = [f"broken after {counted(len(v['steps']), 'step')}: {v['invariant']}" for v in result["violations"]]
     checked = [stable_name(function) for function in found.model.invariants]
     checked += [stable_name(step.holds) for step in found.model.step_invariants]
     if run.live and found.complete:
@@ -165,11 +166,11 @@ def printed(run: Run, result: Mapping[str, Any]) -> None:
     print(f"\n{run.name}: {for_display(verdict)}")
     bounds = parameters(build(run.model, run.bounds, run.switches))
     _lines("bounds", [*bounds, "with symmetry" if run.symmetry else "without symmetry"])
-    counted = [f"{result['states']:,} states", f"{result['transitions']:,} transitions", f"depth {result['depth']}"]
-    _lines("found", [*counted, f"hash {result['hash']}", f"{result['cpu_seconds']} CPU-s"])
+    figures = [f"{result['states']:,} states", f"{result['transitions']:,} transitions", f"depth {result['depth']}"]
+    _lines("found", [*figures, f"hash {result['hash']}", f"{result['cpu_seconds']} CPU-s"])
     _lines("actions", [f"{name} {count:,}" for name, count in result["actions"].items()])
     reached = {name: steps for name, steps in result["witnesses"].items() if steps is not None}
-    _lines("reached", [f"{name} ({steps} steps)" for name, steps in reached.items()])
+    _lines("reached", [f"{name} ({counted(steps, 'step')})" for name, steps in reached.items()])
     if result["never"]:
         _lines("never", result["never"])
 
@@ -224,7 +225,7 @@ def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[s
     )
     print(
         f"largest bounds (not all in one run): {bounds}; "
-        f"explored {states:,} states and {transitions:,} transitions in {len(results)} runs: "
+        f"explored {states:,} states and {transitions:,} transitions in {counted(len(results), 'run')}: "
         f"{refuted} refuted, {undecided} undecided"
         f"{f', {new} not recorded' if new else ''}"
     )

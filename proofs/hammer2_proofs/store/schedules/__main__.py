@@ -30,6 +30,7 @@ from hammer2_proofs.store.schedules.world import Move, Scenario
 from hammer2_proofs.support.options import report_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 
 HOLDS, REFUTED, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.UNDECIDED
 MAX_ELECTIONS, MAX_FAULTS = 4, 6
@@ -105,9 +106,9 @@ def _reductions() -> Iterator[str]:
                 caught.add(name)
     yield from (f"a fingerprint without {name} was not caught" for name in soundness.PLANTED if name not in caught)
     print(
-        f"self-test: on {len(scenarios)} scenarios, {schedules:,} schedules, pruning was compared, "
+        f"self-test: on {counted(len(scenarios), 'scenario')}, {schedules:,} schedules, pruning was compared, "
         f"and {len(caught)} incomplete fingerprints are caught; "
-        f"on {len(reduced)} scenarios, partial-order reduction was compared; "
+        f"on {counted(len(reduced), 'scenario')}, partial-order reduction was compared; "
         f"{time.process_time() - began:.1f} CPU-s"
     )
 
@@ -119,7 +120,7 @@ def shown(found: Found) -> None:
     print(f"  actions  {', '.join(f'{name} {n:,}' for name, n in sorted(found.taken.items()))}")
     if found.faults:
         print(f"  faults   {', '.join(f'{name} {n:,}' for name, n in sorted(found.faults.items()))}")
-    ends = ", ".join(f"{n:,} times {_outcomes_text(end)}" for end, n in found.ends.most_common(3))
+    ends = ", ".join(f"{counted(n, 'time')} {_outcomes_text(end)}" for end, n in found.ends.most_common(3))
     print(f"  ends     {ends or 'no run has finished'}", end="")
     print(f", and {len(found.ends) - 3} others" if len(found.ends) > 3 else "", flush=True)
 
@@ -137,7 +138,9 @@ def minimal(found: Found, wrong: Counterexample, most_runs: int) -> Counterexamp
     except KeyboardInterrupt:
         found.stopped = INTERRUPTED
     further = "" if best.is_proved else f"; this one has {len(best.found.moves)}, and --shorter looks further"
-    print(f"  shortest no run within the bounds has a violation in fewer than {best.at_least} steps{further}")
+    print(
+        f"  shortest no run within the bounds has a violation in fewer than {counted(best.at_least, 'step')}{further}"
+    )
     return best.found
 
 
@@ -283,7 +286,7 @@ def _all(
             reached = f"{'first ' if beside.undecided else ''}{beside.explored:,}"
             print(
                 f"  protocol {beside.code:,} of the {reached} states that it reaches with {beside.elections} "
-                f"elections and {beside.faults} faults are visited, {beside.outside} others"
+                f"elections and {counted(beside.faults, 'fault')} are visited, {beside.outside} others"
             )
             if beside.outside:
                 wrong.append(f"{scenario.name}: {beside.outside} states are unreachable in the protocol model")
@@ -312,7 +315,7 @@ def _summarize(runs: Sequence[Found], wrong: Sequence[str], wanted: int, skipped
         print(f"wrong: {problem}")
     print(
         f"schedules: {sum(found.schedules for found in runs):,} schedules and {sum(found.states for found in runs):,} "
-        f"states in {len(runs)} scenarios, {len(wrong)} problems, {undecided + limited} incomplete"
+        f"states in {counted(len(runs), 'scenario')}, {counted(len(wrong), 'problem')}, {undecided + limited} incomplete"
         f"{f' ({limited} stopped at their time limit)' if limited else ''}"
         f"{f', {skipped} not compared with the protocol model' if skipped else ''}"
         f"{'; their states are not compared with the protocol model' if deep else ''}; "

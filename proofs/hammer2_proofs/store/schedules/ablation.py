@@ -46,6 +46,7 @@ from hammer2_proofs.store.schedules.search import Counterexample, search
 from hammer2_proofs.store.schedules.walks import drawn_for, walk
 from hammer2_proofs.store.schedules.world import Scenario
 from hammer2_proofs.support.options import report_option, seed_option
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.semantics import Semantics, all_but
 from hammer2_spec.store.protocol.state import MECHANISMS, Setup, State
 
@@ -171,7 +172,7 @@ class _Ablation:
             return "spare", "the model also holds without it"
         if known["standing"] == STUCK:
             return "progress", f"safety holds without it, but the model checker finds: {known['sentence']}"
-        changed = ", ".join(f"{action} {n:,} times" for action, n in self.changed.items()) or "none"
+        changed = ", ".join(f"{action} {counted(n, 'time')}" for action, n in self.changed.items()) or "none"
         return "undecided", f"of {self.asked:,} actions that the code tries it changes {changed}"
 
 
@@ -247,7 +248,7 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
     print(f"canaries: {'; '.join(wrong) or 'each method finds an injected bug, and nothing without one'}")
 
     def show(result: Tooth) -> None:
-        steps = f", {result.steps} steps" if result.steps else ""
+        steps = f", {counted(result.steps, 'step')}" if result.steps else ""
         where = f"{result.scenario}{steps}: " if result.scenario else ""
         drawn_too = result.picture if repairs else ()
         summary = f"{result.repair:24} {result.verdict:9} {schedules_of(result)}  {where}{result.what}"
@@ -262,7 +263,9 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
     verdicts = Counter(result.verdict for result in results)
     for problem in wrong:
         print(f"wrong: {problem}")
-    print(f"schedule ablations: {len(results)} repairs: {', '.join(f'{n} {word}' for word, n in verdicts.items())}")
+    print(
+        f"schedule ablations: {counted(len(results), 'repair')}: {', '.join(f'{n} {word}' for word, n in verdicts.items())}"
+    )
     sys.exit(exit_status(len(results), total, passed=verdicts["found"] > 0 and not wrong))
 
 

@@ -19,6 +19,7 @@ from hammer2_proofs.engines.explorer.trace import changes
 from hammer2_proofs.store.schedules.judge import Violation, shown
 from hammer2_proofs.store.schedules.search import NO_END, Counterexample, must_end, what_breaks
 from hammer2_proofs.store.schedules.world import STRIKES, Move, Scenario, Void, World
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store.protocol.notation import SHOWN, writes
 
 WIDTH: Final = 24
@@ -199,7 +200,7 @@ def told(scenario: Scenario, found: Counterexample, plant: str = "") -> list[str
     return [
         f"{scenario.bounds}:",
         *picture(scenario, found.moves),
-        f"after {len(found.moves)} steps: {found.what}",
+        f"after {counted(len(found.moves), 'step')}: {found.what}",
         f"Reproduce with: {command(scenario, found.moves, plant)}",
     ]
 

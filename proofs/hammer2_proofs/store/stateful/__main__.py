@@ -18,6 +18,7 @@ from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.paths import INSTALLED, ROOT
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 
 MAX_LOST_SHARE: Final = 0.2
 """Changes of schedules may cost this share of the stored programs their bug. More points to a broken checker."""
@@ -42,7 +43,7 @@ def _exposed_bugs() -> int:
         for bug in SIMULATED:
             if bug in exposures and is_still_exposed(bug, exposures[bug].program):
                 exposed += 1
-                print(f"found again in {len(exposures[bug].program.steps)} steps: {bug}", flush=True)
+                print(f"found again in {counted(len(exposures[bug].program.steps), 'step')}: {bug}", flush=True)
             else:
                 print(f"its stored program no longer exposes it; run tools/find_injected_bugs.py: {bug}", flush=True)
             update(1)

@@ -25,6 +25,7 @@ from hammer2_proofs.store.survival.masters import Bounds, Exploration
 from hammer2_proofs.store.survival.shapes import CLIENTS, LOSSES, SLAVES, WRITES
 from hammer2_proofs.support.progress import Update, progress_display
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store import survival as abstract
 from hammer2_spec.store.protocol.model import ABORT
 from hammer2_spec.vocabulary import MAXCLUSTER
@@ -127,7 +128,7 @@ def explore_mounting(update: Update, bounds: Sequence[Bounds] = EXPLORED) -> str
     """Explore the disks of several masters."""
     states = 0
     for size in bounds:
-        update(text=f"mounting on {size.masters} masters")
+        update(text=f"mounting on {counted(size.masters, 'master')}")
         exploration = Exploration(size)
         if run := exploration.refuting_run():
             raise Failed("refuted: no version that was acknowledged or read is rolled back", run)

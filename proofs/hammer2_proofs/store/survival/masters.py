@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from hammer2_proofs.store.survival.headers import MACHINE, shown
 from hammer2_proofs.store.survival.machine import Step, shown_step
 from hammer2_proofs.support.breadth_first import breadth_first
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store import mounting_model as model
 from hammer2_spec.store.mounting import INVALID, NONE, is_confirmed, previous
 from hammer2_spec.store.mounting_model import Disk, Phase
@@ -105,7 +106,7 @@ class Exploration:
             known = sorted(disk.voted for disk in disks)[(len(disks) - 1) // 2]
             if 2 * sum(vote is not None and vote < known for vote in lowest_votes) > len(disks):
                 ending = f"  lets a majority vote for a generation before {known}, which was acknowledged or read"
-                return "\n".join([f"  this run of {len(disks)} masters", *self._run_to(arrival), ending])
+                return "\n".join([f"  this run of {counted(len(disks), 'master')}", *self._run_to(arrival), ending])
         return ""
 
     def _run_to(self, arrival: _Arrival) -> list[str]:

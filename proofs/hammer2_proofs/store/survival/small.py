@@ -16,6 +16,7 @@ from hammer2_proofs.engines.smt.obligations import NotReproduced
 from hammer2_proofs.engines.smt.unbounded import Domain, Element, Subset, Table
 from hammer2_proofs.engines.smt.values import Members, Truth, concrete, concrete_truth, conjunction, rebuilt, same_truth
 from hammer2_proofs.store.survival.logic import CLIENT, EPOCH, MAJORITY, MASTER, TID, WRITE, epoch_of, members
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store.survival import Client, Master, Phase, State, Tid, Version
 
 Model = Callable[[z3.ExprRef], z3.ExprRef]
@@ -142,7 +143,10 @@ def described(
         return ", ".join(f"{name} = {shown(value)}" for name, value in named.items())
 
     default = State((Master(),) * len(state.masters), (Client(),) * len(state.clients))
-    lines = [f"  in this state of {len(state.masters)} masters (defaults omitted)", *differences(default, state)]
+    lines = [
+        f"  in this state of {counted(len(state.masters), 'master')} (defaults omitted)",
+        *differences(default, state),
+    ]
     if action is not None:
         if (after := action(state, **arguments)) is None:
             raise NotReproduced(f"{action.__name__}({listed(arguments)}) is not enabled in {state}")

@@ -16,6 +16,7 @@ from hammer2_proofs.engines.mutation.runner import seconds_option
 from hammer2_proofs.support.options import sample_option, seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote import reach
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, decision_of, violated
 from hammer2_proofs.upstream.vote.exploration import BOUNDS, explore
@@ -128,7 +129,7 @@ def advice() -> None:
 def callers() -> None:
     """Compute which findings the real callers reach."""
     found, runs = reach.computed()
-    summary = f"the callers reach {len(found)} of {len(FINDINGS)} findings, in {runs:,} runs on up to 3 nodes"
+    summary = f"the callers reach {len(found)} of {len(FINDINGS)} findings, in {counted(runs, 'run')} on up to 3 nodes"
     finish([*reach.problems(found)], summary)
 
 

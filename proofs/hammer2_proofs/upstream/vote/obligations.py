@@ -17,6 +17,7 @@ from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read, Wanted, anything
 from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, conjunction, equal
 from hammer2_proofs.original.decision.inputs import within
+from hammer2_proofs.support.words import counted, selects
 from hammer2_proofs.upstream.vote.counts import Count, Counts, laws
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, violated
 from hammer2_proofs.upstream.vote.shrinking import shrink
@@ -54,7 +55,7 @@ def any_call(size: int) -> tuple[Call, list[Truth]]:
 
 def name_of(property_name: str, size: int) -> str:
     """Name an obligation."""
-    return f"check: {property_name}, {size} slots"
+    return f"check: {property_name}, {counted(size, 'slot')}"
 
 
 def property_of(obligation_name: str) -> str:
@@ -68,9 +69,9 @@ def named(texts: Sequence[str], repairs: Repairs, *, lift: bool = True) -> list[
     Without ``lift``, they only have names and cannot be proved.
     """
     every = (name_of(goal, size) for size in SIZES for goal in GOALS)
-    names = [name for name in every if not texts or any(text in name for text in texts)]
+    names = [name for name in every if not texts or any(selects(text, name) for text in texts)]
     for text in texts:
-        if not any(text in name for name in names):
+        if not any(selects(text, name) for name in names):
             raise ValueError(f"no obligation's name contains {text!r}; --list shows them all")
     return list(obligations(repairs, names.__contains__)) if lift else [Obligation(name, (), False) for name in names]
 
@@ -95,8 +96,8 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
         counts.known = dict(of_check)
         if name == COUNTING:
             sets = [tuple(z3.BoolVector(letter, size)) for letter in "ab"]
-            counted, is_defined = Lifter().lift_partial(count, sets[0])
-            is_the_sum = conjunction(is_defined, equal(counted, values.count([*sets[0]])))
+            figures, is_defined = Lifter().lift_partial(count, sets[0])
+            is_the_sum = conjunction(is_defined, equal(figures, values.count([*sets[0]])))
             obeyed = laws([Count(members, values.count([*members])) for members in sets])
             yield Obligation(name_of(name, size), (), conjunction(is_the_sum, obeyed))
         elif name == NEVER_RAISES:

@@ -385,3 +385,18 @@ def test_the_timeout_reaches_every_query(seconds: float, words: list[str], monke
 )
 def test_a_lemma_names_the_property_that_rests_on_it(name, needed_for):
     assert needed_for in run(name, "--solver", "z3").stdout.splitlines()[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("noun", ["slot", "slots"])
+@pytest.mark.parametrize(
+    ("name", "decision"),
+    [
+        ("equivalence: quorum, 1 {}: reached", "resolve"),
+        ("completeness: 1 {}", "resolve"),
+        ("check: success_needs_a_quorum, 1 {}", "check"),
+    ],
+)
+def test_one_slot_is_singular_and_its_released_name_still_selects_it(name, decision, noun):
+    [answer] = json_report(name.format(noun), "--decision", decision, "--solver", "z3")["answers"]
+    assert answer["name"] == name.format("slot")

@@ -15,6 +15,7 @@ from hammer2_proofs.engines.smt.source import load
 from hammer2_proofs.engines.smt.values import conjunction
 from hammer2_proofs.original.decision import equivalence
 from hammer2_proofs.original.decision.inputs import any_configuration
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Slot, validate
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -55,32 +56,34 @@ def test_obligations_cover_every_size_function_and_field() -> None:
     names = [obligation.name for obligation in equivalence.obligations()]
     assert len(set(names)) == len(names)
     for count in range(MAXCLUSTER + 1):
-        asked = {name.partition(": ")[2] for name in names if name.startswith(f"resolve, {count} slots: ")}
+        asked = {name.partition(": ")[2] for name in names if name.startswith(f"resolve, {counted(count, 'slot')}: ")}
         assert asked >= {
             "outcome", "focus", "error", "WRHARD", "RDHARD", "WRSOFT", "RDSOFT", "MSYNCED", "SSYNCED", "the other flags"
         }  # fmt: skip
-        assert {f"quorum, {count} slots: {field}" for field in ("tid", "nmasters", "ttlmasters", "reached")} <= {*names}
-        assert f"votes_for, {count} slots: result" in names
-        assert count == 0 or any(name.startswith(f"choose, {count} slots: never") for name in names)
-    assert {f"resolve uncut, {count} slots: focus" for count in range(equivalence.UNCUT + 1)} <= {*names}
+        assert {
+            f"quorum, {counted(count, 'slot')}: {field}" for field in ("tid", "nmasters", "ttlmasters", "reached")
+        } <= {*names}
+        assert f"votes_for, {counted(count, 'slot')}: result" in names
+        assert count == 0 or any(name.startswith(f"choose, {counted(count, 'slot')}: never") for name in names)
+    assert {f"resolve uncut, {counted(count, 'slot')}: focus" for count in range(equivalence.UNCUT + 1)} <= {*names}
 
 
 BUGS = {
     "one vote too few is enough": (
         "nquorum = pfs_nmasters // 2 + 1", "nquorum = pfs_nmasters // 2",
-        1, "quorum, 1 slots: reached",
+        1, "quorum, 1 slot: reached",
     ),
     "half the masters are rounded up": (
         "pfs_nmasters // 2", "(pfs_nmasters + 1) // 2",
-        1, "quorum, 1 slots: reached",
+        1, "quorum, 1 slot: reached",
     ),
     "errored masters vote": (
         "slot.error == 0 or not", "slot.error != 1 or not",
-        1, "votes_for, 1 slots: result",
+        1, "votes_for, 1 slot: result",
     ),
     "a vote is counted twice": (
         "slot.tid == tid:\n            nmasters += 1", "slot.tid == tid:\n            nmasters += 2",
-        1, "votes_for, 1 slots: result",
+        1, "votes_for, 1 slot: result",
     ),
     "the lower tid wins": (
         "slot.tid > quorum_tid", "slot.tid < quorum_tid",
@@ -104,7 +107,7 @@ BUGS = {
     ),
     "a flag is not cleared": (
         "(flags & ~CLUSTER_ZFLAGS)", "(flags & ~0x1F00)",
-        1, "choose, 1 slots: SSYNCED",
+        1, "choose, 1 slot: SSYNCED",
     ),
     "slaves are synced without being there": (
         "if nslaves == ttlslaves:", "if nslaves != ttlslaves:",
@@ -125,7 +128,7 @@ BUGS = {
     "an index may be outside": (
         "if focus is None and semantics.no_focus_error:",
         "if slots[0 if focus is None else focus].error > 0 and semantics.no_focus_error:",
-        1, "choose, 1 slots: never an index outside 0..0",
+        1, "choose, 1 slot: never an index outside 0..0",
     ),
 }  # fmt: skip
 

@@ -111,7 +111,7 @@ def test_a_hypothesis_that_raises_excludes_no_input():
 
 @pytest.mark.slow
 def test_a_property_that_raises_excludes_no_verdict():
-    assert refuted(completeness.obligations(lambda name: name == "1 slots", [replace(ENDS, holds=allows_one_verdict)]))
+    assert refuted(completeness.obligations(lambda name: name == "1 slot", [replace(ENDS, holds=allows_one_verdict)]))
 
 
 def allows_one_verdict(configuration, verdict):
@@ -122,4 +122,4 @@ def allows_one_verdict(configuration, verdict):
 
 def test_a_property_that_raises_on_fewer_slots_is_not_carried_down_to_them(monkeypatch):
     monkeypatch.setattr(sizes, "PROPERTIES", [replace(ENDS, holds=raises_on_one_slot)])
-    assert refuted(sizes.obligations(lambda name: ": 1 slots" in name))
+    assert refuted(sizes.obligations(lambda name: ": 1 slot" in name))

@@ -3,6 +3,7 @@
 import pytest
 
 from hammer2_proofs.engines.smt.obligations import Status, discharge
+from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote.__main__ import table_errors
 from hammer2_proofs.upstream.vote.cases import cases
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, answer, violated_by
@@ -52,7 +53,7 @@ def test_notation_round_trips(decision, read):
 def test_solver_finds_each_defect_of_check(number):
     finding = FINDINGS[number]
     name, call = next((name, example) for name, example in finding.examples.items() if isinstance(example, Call))
-    wanted = [f"{name}, {len(call.slots)} slots"]
+    wanted = [f"{name}, {counted(len(call.slots), 'slot')}"]
     assert discharge(*named(wanted, parse(f"-{finding.repair}"))).status is Status.REFUTED
     assert discharge(*named(wanted, REPAIRED)).status is Status.PROVED
 

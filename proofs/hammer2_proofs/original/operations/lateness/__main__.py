@@ -24,6 +24,7 @@ from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 
 _KINDS: Final = {
     Faults.DISCONNECTS: "disconnect",
@@ -43,7 +44,7 @@ def bounds_of(size: Size) -> str:
     """Describe the bounds and the heuristics of a size."""
     bounds = [f"late for up to {size.calls} waiting call{'s' * (size.calls > 1)}"]
     if size.episodes > 1:
-        bounds.append(f"up to {size.episodes} times")
+        bounds.append(f"up to {counted(size.episodes, 'time')}")
     if size.paces == tuple(Pace):
         bounds.append("at every pace")
     bounds.append(f"up to {size.faults} × {_KINDS[size.kinds]}" if size.faults else "no fault")
@@ -103,13 +104,13 @@ def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool
                             violated.add(kind)
                             print(text)
                 total += sum(runs.values())
-                print(f"{sum(runs.values()):,} runs, {bounds}", *runs, sep="\n  ", flush=True)
+                print(f"{counted(sum(runs.values()), 'run')}, {bounds}", *runs, sep="\n  ", flush=True)
     except NotPassed as failure:
         print(failure)
         return failure.status
     print("Heuristic reductions of every size:", *REDUCTIONS, sep="\n  ")
     print(
-        f"late nodes, repaired-2: {len(violated)} violations in {total:,} runs; programs: {len(programs)}, "
+        f"late nodes, repaired-2: {counted(len(violated), 'violation')} in {counted(total, 'run')}; programs: {len(programs)}, "
         f"worlds: {len({size.name for size in sizes})}; {cpu_seconds() - began:.0f} CPU-seconds"
     )
     return ExitStatus.DIFFER if violated else ExitStatus.AGREE

@@ -1,0 +1,21 @@
+"""Counts in messages and in the names of obligations."""
+
+import re
+
+
+def counted(number: int, noun: str) -> str:
+    """Format a count with a regular noun: ``1 record``, ``2,000 records``."""
+    if number == 1:
+        return f"1 {noun}"
+    plural = f"{noun[:-1]}ies" if noun.endswith("y") else f"{noun}s"
+    return f"{number:,} {plural}"
+
+
+def spellings(name: str) -> tuple[str, str]:
+    """Return the name of an obligation, and its released form, by which it can still be selected."""
+    return name, re.sub(r"\b1 slot\b", "1 slots", name)
+
+
+def selects(text: str, name: str) -> bool:
+    """Return whether a text is part of the present or the released name of an obligation."""
+    return any(text in spelling for spelling in spellings(name))
