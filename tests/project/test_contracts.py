@@ -224,7 +224,7 @@ def test_confirmed_contracts_pass_with_a_summary_line(sample: SamplePackage) -> 
     status, output = sample.run()
     assert status == 0
     assert re.search(
-        r"^1 contracts of 1 functions confirmed over all paths, 0 functions refuted, "
+        r"^1 contract of 1 function confirmed over all paths, 0 functions refuted, "
         r"1 left to other checks; contracts.toml is current$",
         output,
         re.MULTILINE,

@@ -134,7 +134,7 @@ def test_any_answer_is_accepted_where_the_original_is_undefined() -> None:
         ("garbled", r"sent a malformed message: '\x00\xff not a message'"),
         ("wrong-number", "replied with the wrong run number: run "),
         ("earlier-number", "replied with the wrong run number: run "),
-        ("one-less", "sent an invalid reply: 0 results for 1 cases"),
+        ("one-less", "sent an invalid reply: 0 results for 1 case"),
         ("a-float", "sent an invalid reply: Expected `int | str | null`, got `float` - at `$.result[0].F`"),
         (
             "two-answers",
@@ -166,7 +166,7 @@ def test_each_protocol_error_has_its_own_message(fault: str, message: str) -> No
 def test_a_port_that_does_not_reply_times_out(monkeypatch: pytest.MonkeyPatch, fault: str, message: str) -> None:
     monkeypatch.setattr(examination, "RESTARTS", 1)  # each timeout takes seconds
     report = run_conformance([*FAKE, "repaired", "repaired", fault, "210"], Plan(slots=1, lives=0, timeout=3))
-    assert (report.status, report.stopped) == (Status.DIFFER, "the implementation was restarted 1 times")
+    assert (report.status, report.stopped) == (Status.DIFFER, "the implementation was restarted 1 time")
     assert report.tally.counts[CaseResult.AGREES] > 200
     assert str(report.tally.first[0].reply).startswith(message)
 

@@ -67,7 +67,8 @@ def printed(
     console = Console(highlight=False, markup=False, width=None if sys.stdout.isatty() else WIDE)
     console.print(f"{found.model.name}: {', '.join(parameters(found.model))}")
     console.print(
-        f"{counted(found.states, 'state')}{' up to symmetry' if found.symmetry else ''}, {counted(found.transitions, 'transition')}, "
+        f"{counted(found.states, 'state')}{' up to symmetry' if found.symmetry else ''}, "
+        f"{counted(found.transitions, 'transition')}, "
         f"depth {found.depth}, {found.seconds:.1f} s"
     )
     if verbose:
@@ -100,7 +101,10 @@ def verdict(found: "Found", result: Mapping[str, Any], restrictions: Sequence[Re
     if result["never"]:
         return "failed: an action or witness was never reached: the bounds are too small, or the model is wrong"
     if not found.complete:
-        covered = f"all states within {counted(found.depth, 'step')} are found, the last {found.frontier:,} of them not checked"
+        covered = (
+            f"all states within {counted(found.depth, 'step')} are found, "
+            f"the last {found.frontier:,} of them not checked"
+        )
         return f"undecided: {found.stopped}; {covered}"
     if not result["complete"]:
         return f"undecided: {result['stopped']}"

@@ -320,9 +320,9 @@ class Examination:
 
     def _require_restarts_left(self) -> None:
         if self._timeouts >= TIMEOUTS:
-            raise GivenUp(f"the implementation timed out {TIMEOUTS} times")
+            raise GivenUp(f"the implementation timed out {counted(TIMEOUTS, 'time')}")
         if self.restarts > RESTARTS:
-            raise GivenUp(f"the implementation was restarted {RESTARTS} times")
+            raise GivenUp(f"the implementation was restarted {counted(RESTARTS, 'time')}")
 
     def renew(self) -> None:
         """Replace the process with a fresh one."""

@@ -38,7 +38,8 @@ def statements(confirmed: Collection[str], masters: int = MEMBERS) -> list[str]:
             "indexes are 0, and no read is in progress. Flag words have the defined bits and one more."
         ),
         (
-            f"Fixed for resolve, lock, unlock, modify and modsync: all repairs are on, the PFS has {counted(masters, 'master')} "
+            f"Fixed for resolve, lock, unlock, modify and modsync: all repairs are on, "
+            f"the PFS has {counted(masters, 'master')} "
             "and no other node, and the members are inodes of 1,024 zero bytes. The cluster is not NULL. Only resolve "
             "gets late members and any pfs_nmasters. Locking or modifying a chain may fail. No exception is allowed."
         ),

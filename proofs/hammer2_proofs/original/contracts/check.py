@@ -387,8 +387,9 @@ def check(found: dict[str, Target], listed: Mapping[str, Entry], *, searches: bo
     masters = [one.masters for one in found.values() if one.function in OPERATIONS]
     bound = f" (operations on {counted(min(masters), 'master')})" if masters else ""
     print(
-        f"{counted(contracts, 'contract')} of {counts[Verdict.CONFIRMED]} functions confirmed over all paths{bound}, "
-        f"{counts[Verdict.REFUTED]} functions refuted, {open_ones}{others} left to other checks; "
+        f"{counted(contracts, 'contract')} of {counted(counts[Verdict.CONFIRMED], 'function')} confirmed "
+        f"over all paths{bound}, "
+        f"{counted(counts[Verdict.REFUTED], 'function')} refuted, {open_ones}{others} left to other checks; "
         f"contracts.toml is {'out of date' if wrong else 'current'}"
     )
     return next(status for status in (REFUTED, UNDECIDED, HOLDS) if status in statuses)

@@ -214,7 +214,8 @@ class Summary:
         """The result in one line."""
         counts = self.counts
         return (
-            f"{'a sample of ' * self.is_sample}{counted(len(self.fates), 'mutant')}: {counts[ProofOutcome.REFUTED]} refuted, "
+            f"{'a sample of ' * self.is_sample}{counted(len(self.fates), 'mutant')}: "
+            f"{counts[ProofOutcome.REFUTED]} refuted, "
             f"{counts[ProofOutcome.EQUIVALENT]} proved equivalent, {counts[ProofOutcome.UNDECIDED]} undecided"
         )
 

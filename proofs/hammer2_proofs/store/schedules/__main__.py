@@ -315,7 +315,8 @@ def _summarize(runs: Sequence[Found], wrong: Sequence[str], wanted: int, skipped
         print(f"wrong: {problem}")
     print(
         f"schedules: {sum(found.schedules for found in runs):,} schedules and {sum(found.states for found in runs):,} "
-        f"states in {counted(len(runs), 'scenario')}, {counted(len(wrong), 'problem')}, {undecided + limited} incomplete"
+        f"states in {counted(len(runs), 'scenario')}, {counted(len(wrong), 'problem')}, "
+        f"{undecided + limited} incomplete"
         f"{f' ({limited} stopped at their time limit)' if limited else ''}"
         f"{f', {skipped} not compared with the protocol model' if skipped else ''}"
         f"{'; their states are not compared with the protocol model' if deep else ''}; "

@@ -264,7 +264,8 @@ def main(repairs: Sequence[str], seconds: float, seed: int, report: Path | None)
     for problem in wrong:
         print(f"wrong: {problem}")
     print(
-        f"schedule ablations: {counted(len(results), 'repair')}: {', '.join(f'{n} {word}' for word, n in verdicts.items())}"
+        f"schedule ablations: {counted(len(results), 'repair')}: "
+        f"{', '.join(f'{n} {word}' for word, n in verdicts.items())}"
     )
     sys.exit(exit_status(len(results), total, passed=verdicts["found"] > 0 and not wrong))
 

@@ -96,8 +96,8 @@ def _of_size(size: int, names: list[str], repairs: Repairs) -> Iterator[Obligati
         counts.known = dict(of_check)
         if name == COUNTING:
             sets = [tuple(z3.BoolVector(letter, size)) for letter in "ab"]
-            figures, is_defined = Lifter().lift_partial(count, sets[0])
-            is_the_sum = conjunction(is_defined, equal(figures, values.count([*sets[0]])))
+            total, is_defined = Lifter().lift_partial(count, sets[0])
+            is_the_sum = conjunction(is_defined, equal(total, values.count([*sets[0]])))
             obeyed = laws([Count(members, values.count([*members])) for members in sets])
             yield Obligation(name_of(name, size), (), conjunction(is_the_sum, obeyed))
         elif name == NEVER_RAISES:

@@ -68,7 +68,7 @@ def test_store_survives_reports_and_recovers_from_a_node_failure(store: Path, ho
     good("reconnect", store, "1")
     result = run("resync", store)
     assert result.exit_code == 0, result.output
-    assert "node 1: in sync, 1 blocks copied, 0 removed, 1 skipped" in result.stdout
+    assert "node 1: in sync, 1 block copied, 0 removed, 1 skipped" in result.stdout
     said = status(store)
     assert said["queue"] == []
     assert {node["tid"] for node in said["nodes"]} == {said["quorum"]["tid"]}
@@ -157,7 +157,7 @@ def test_resync_shows_progress_on_a_terminal(store: Path) -> None:
     both.close()
     good("reconnect", store, "1")
     shown, printed = shown_on_a_terminal([str(COMMAND), "store", "resync", str(store)])
-    assert re.search(r"node 1: not in sync: .*, [1-9]\d* blocks copied", shown)
+    assert re.search(r"node 1: not in sync: .*, [1-9]\d* blocks? copied", shown)
     assert "node 1: in sync, 300 blocks copied" in printed
 
 

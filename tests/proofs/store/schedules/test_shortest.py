@@ -66,7 +66,7 @@ def test_lower_bound_holds_when_the_run_limit_is_reached(monkeypatch: pytest.Mon
 
 def test_command_reports_whether_the_counterexample_is_shortest() -> None:
     assert "in fewer than 3 steps\n" in CliRunner().invoke(main, PLANTED).output
-    assert "in fewer than 1 steps; this one has 3" in CliRunner().invoke(main, [*PLANTED, "--shorter", "0"]).output
+    assert "in fewer than 1 step; this one has 3" in CliRunner().invoke(main, [*PLANTED, "--shorter", "0"]).output
 
 
 def test_ctrl_c_during_minimization_keeps_the_counterexample(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -110,7 +110,8 @@ def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool
         return failure.status
     print("Heuristic reductions of every size:", *REDUCTIONS, sep="\n  ")
     print(
-        f"late nodes, repaired-2: {counted(len(violated), 'violation')} in {counted(total, 'run')}; programs: {len(programs)}, "
+        f"late nodes, repaired-2: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
+        f"programs: {len(programs)}, "
         f"worlds: {len({size.name for size in sizes})}; {cpu_seconds() - began:.0f} CPU-seconds"
     )
     return ExitStatus.DIFFER if violated else ExitStatus.AGREE
