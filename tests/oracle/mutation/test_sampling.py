@@ -45,12 +45,13 @@ def chance_of_failure(target, percent):
     return failure
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("name", [name for name, target in TARGETS.items() if target.sample])
 def test_checks_that_meet_the_minimum_hardly_ever_fail(name):
     assert 0 < chance_of_failure(TARGETS[name], TARGETS[name].least) < 1 / 10_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "percent"), [("operations", 79), ("operation-votes", 58)])
 def test_weak_checks_fail(name, percent):
     assert chance_of_failure(TARGETS[name], percent) > 0.95

@@ -148,9 +148,8 @@ def _lines(report: VoteReport) -> Iterator[str]:
         after = f" after {counted(report.cases, 'case')}" if report.cases else ""
         yield f"{report.decision}: failed{after}{outcome}; the port {report.stopped}"
     else:
-        yield f"{report.decision}: {counted(report.cases, 'case')}{outcome}" + f"; stopped: {report.stopped}" * bool(
-            report.stopped
-        )
+        stopped = f"; stopped: {report.stopped}" if report.stopped else ""
+        yield f"{report.decision}: {counted(report.cases, 'case')}{outcome}{stopped}"
 
 
 def as_json(examination: Examination, reports: Sequence[VoteReport], kept: Sequence[VoteDivergence]) -> dict[str, Any]:

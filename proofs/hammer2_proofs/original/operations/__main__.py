@@ -145,8 +145,9 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
         print(f"never answered: {question}: {answer}")
     print(
         f"operations, repaired-2: {len(PROGRAMS)} programs on {len(WORLDS)} clusters, 0 violations in "
-        f"{complete.runs:,} runs that exhaust small clusters, and {bounded.runs:,} with up to {most_bad} injected "
-        f"faults, the last in one of {share} cases; {time.process_time() - began:.0f} CPU-seconds"
+        f"{complete.runs:,} runs that exhaust small clusters, and {bounded.runs:,} with up to "
+        f"{counted(most_bad, 'injected fault')}, the last in one of {counted(share, 'case')}; "
+        f"{time.process_time() - began:.0f} CPU-seconds"
     )
     return 1 if never else 0
 
