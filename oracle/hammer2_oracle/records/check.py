@@ -16,6 +16,7 @@ from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.semantics import SEED, Semantics, is_repaired
 from hammer2_spec.upstream.sync import repairs as of_sync
 from hammer2_spec.upstream.vote import repairs as of_vote
@@ -78,6 +79,8 @@ class Tally:
     options: tuple[str, ...] = ()
     """Further options that a command needs to repeat this check."""
     restrictions: list[Restriction] = field(default_factory=list)
+    defects: list[str] = field(default_factory=list)
+    """The known defects that show in the records that agree."""
 
     @property
     def skipped(self) -> int:
@@ -97,7 +100,7 @@ class Tally:
     def expect(self, records: int | None, files: Sequence[str], others: int = 0) -> None:
         """Note a wrong number of records, if one is required. ``others`` were counted elsewhere."""
         if records is not None and not self.interrupted and (count := self.records + others) != records:
-            self.note(Unreadable(" ".join(files), None, None, f"{count:,} records, expected {records:,}"))
+            self.note(Unreadable(" ".join(files), None, None, f"{counted(count, 'record')}, expected {records:,}"))
 
     def note(self, unreadable: Unreadable) -> None:
         """Count an unreadable place, and keep it if it is among the first of its file."""
@@ -176,6 +179,7 @@ def check(
                 unanswered[batch[0].file] += _count_unanswered(batch)
                 restrictions = _restrictions_of(batch[0].kind, agreeing.values(), accept)
                 tally.restrictions = list(dict.fromkeys([*tally.restrictions, *restrictions]))
+                tally.defects += _defects_in(batch[0].kind, agreeing.values(), applied)
                 watcher.advance(bytes_read, len(batch))
     except KeyboardInterrupt:
         tally.interrupted = True
@@ -194,6 +198,11 @@ def _restrictions_of(kind: RecordKind, agreeing: Iterable[Row], accept: Sequence
     if kind.restrictions:
         for row in agreeing:
             yield from kind.restrictions(row.record, accept)
+
+
+def _defects_in(kind: RecordKind, agreeing: Iterable[Row], semantics: Semantics | Repairs) -> Iterator[str]:
+    if kind.defect:
+        yield from filter(None, (kind.defect(row.record, semantics) for row in agreeing))
 
 
 def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Semantics | Repairs) -> Semantics | Repairs:
