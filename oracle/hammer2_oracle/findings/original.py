@@ -47,7 +47,10 @@ PROPERTY_OF_THE_TITLE: Final = {
 }
 """The property to show for a repair whose simplest counterexample is only a side effect on MSYNCED."""
 
-REPLAY: Final = "The command replays the recorded run; with `--semantics repaired-2` it shows what the repair changes."
+REPLAY: Final = (
+    "The command replays the recorded run. With `--semantics repaired-2`, it shows any call or state that the repair "
+    "changes; a trace does not record the error that a repaired write returns."
+)
 
 LOST_QUORUM: Final = (
     "from hammer2_cluster import ReferenceCluster",
