@@ -49,7 +49,10 @@ def _results(file: str, columns: Mapping[str, frozenset[str]]) -> str:
     """Tabulate each configuration of a file that was run with all these sets of changes."""
     tried = {(run.configuration, run.changes) for run in load(file)}
     rows = [
-        [configuration, *(str(Figure(Experiment(file, configuration), changes)) for changes in columns.values())]
+        [
+            re.sub(r"^1 masters", "1 master", configuration),  # the recorded name
+            *(str(Figure(Experiment(file, configuration), changes)) for changes in columns.values()),
+        ]
         for configuration in dict.fromkeys(run.configuration for run in load(file))
         if all((configuration, changes) in tried for changes in columns.values())
     ]

@@ -58,6 +58,7 @@ RARE_SETTINGS: Final = (
     Setting("snapshot", THREE_MASTERS, during=Faults(0.35, "no space")),
     Setting("snapshot", THREE_MASTERS, during=Faults(0.35, "write error")),
     Setting("lookup", World(WORLDS["three masters of which none agree"].specs, 1)),
+    Setting("create", World((NodeSpec(),) * 6, 6), during=Faults(0.6, "no space")),
 )
 """The settings of paths that need a coincidence, and that random settings would therefore often miss."""
 RARE_PERIOD: Final = 5

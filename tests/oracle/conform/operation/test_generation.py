@@ -8,12 +8,13 @@ from hammer2_oracle.conform.operation import generation
 from hammer2_oracle.conform.operation.generation import fault_free_cases, random_cases
 from hammer2_oracle.conform.operation.hypotheses import right_for
 from hammer2_oracle.conform.run import Plan
-from hammer2_oracle.operations.record import OPERATIONS, Flush
+from hammer2_oracle.operations.record import OPERATIONS, ChainDelete, Flush
 from hammer2_oracle.vectors.branches import described, every_way, reasons
 from hammer2_proofs.original.operations.probes import note_ways
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.support.isolation import in_subprocess
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.vocabulary import Delete
 
 pytestmark = pytest.mark.slow
 
@@ -46,6 +47,14 @@ def test_the_default_cases_take_exactly_the_branches_of_legal_calls(semantics):
     assert {described(*way) for way in every - of_all} == {described(*way) for way in reasons(every, semantics)}
     # Two branches of the original lead straight to an assertion of resolve.
     assert len(every & of_all - of_defined) == (2 if semantics == SEED else 0)
+
+
+@pytest.mark.parametrize("seed", [Plan().seed, 1])
+def test_the_default_cases_undo_the_creation_of_new_and_of_supplied_elements(seed):
+    """The branch that chooses the flags is also taken if no node has anything to undo, so coverage cannot show this."""
+    cases = random_cases(REPAIRED_2, Plan().examples, seed, ["create"])
+    flags = {call.flags for case in cases for call in case.calls if isinstance(call, ChainDelete)}
+    assert flags == {0, Delete.PERMANENT}
 
 
 def some_semantics():
