@@ -392,7 +392,8 @@ def _drawn_decision(judgement: Judgement, semantics: Semantics) -> Iterator[str]
     for name, right, got in judgement.fields:
         yield f"    {name}: expected {_shown(name, right)}, got {_shown(name, got)}"
     if judgement.like:
-        lacking = ", without the repair counted_masters" if semantics.counted_masters else ""
+        is_the_older_set = semantics.counted_masters and "the repaired decision" in judgement.like
+        lacking = " without the repair counted_masters" if is_the_older_set else ""
         yield f"    this matches {' and '.join(judgement.like)}{lacking}"
     yield from (f"    {line}" for line in judgement.rules(semantics))
     parts = explain(configuration, semantics).parts
