@@ -595,6 +595,25 @@ REGRESSIONS = {
             ("recover", ()),
         ),
     ),
+    "the node to replace is not mounted, although its root is current": Program(
+        Setup(3, 0, 62642, "local", "zoned", 0, "tolerated"),
+        (
+            ("change", ("put", "bb", 140000, 0, "slow")),
+            ("idle", (5,)),
+            ("idle", (0.1,)),
+            ("rot", ("bb", 1, 1)),
+            ("rot_block", (0, "tree", 22)),
+            ("glitch", (0, "full", 20)),
+            ("status", (0, False)),
+            ("heal", ()),
+            ("rot", ("aa", 2, 2)),
+            ("read", (0,)),
+            ("fail", (1, "read", 0)),
+            ("replace", (1, 0, 1000000000.0, False, None)),
+            ("replace", (0, 0, 1000000000.0, False, None)),
+            ("recover", ()),
+        ),
+    ),
 }
 
 

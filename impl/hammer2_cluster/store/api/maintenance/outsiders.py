@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from hammer2_cluster.store.api.client.connection import Connection, peek
-from hammer2_cluster.store.api.errors import StoreError
+from hammer2_cluster.store.api.errors import NoQuorumError, StoreError
 from hammer2_cluster.store.device.device import Device, DeviceError
 from hammer2_cluster.store.replication.failure.restores import refusal
 from hammer2_cluster.store.tree.images import has_other_history, newest_header
@@ -22,7 +22,12 @@ def require_same_history(connection: Connection, node: int) -> None:
     view = connection.view()
     if not is_left_out(connection, node):
         return
-    current = connection.engine.failures.root(next(iter(view.live))).volume.header
+    # The view also reads the disks of nodes that are left out, so its first node may be this very one.
+    volumes = connection.volumes(view.tid)
+    holders = [other for other, root in view.live.items() if root.mirror_tid == view.tid and other in volumes]
+    if not holders:
+        raise NoQuorumError(f"no quorum: {connection.diagnosis.causes()}")
+    current = volumes[min(holders, key=lambda other: is_left_out(connection, other))].header
     with connection.media.image_of(node) as local_image:
         image = local_image or connection.nodes.members().devices[node]
         try:
