@@ -103,7 +103,8 @@ async def _lock_above(on: Runner, source: Cluster) -> Cluster:
         focus = source.focus or source.lost_focus
         above = await parent(on, source)
         has_disconnected = source.backlog is not None and focus is not None and source.slot_of(focus) is None
-        if not (above.error and source.pmp is None and has_disconnected):
+        must_vote_again = above.error and source.pmp is None and has_disconnected
+        if not must_vote_again:
             return above
         await unlock(on, above)
 

@@ -38,7 +38,9 @@ def test_guided_runs_find_no_violation(scenario: Scenario, seed: int) -> None:
 @pytest.mark.long
 def test_guided_runs_find_a_replayable_violation_without_replacement_records() -> None:
     weak = replace(EVERY["media-are-lost"], without="record_replacement")
-    wrong = first_violation(weak, 2, 2000)
+    # One seed takes 50 runs and another over 2,000, and any change in a node's steps gives each seed other runs.
+    searches = (first_violation(weak, seed, 500) for seed in range(1, 5))
+    wrong = next(filter(None, searches), None)
     assert wrong is not None
     assert run(weak, wrong.moves) == wrong
     assert run(EVERY["media-are-lost"], wrong.moves) is None
