@@ -73,7 +73,8 @@ COMMON: Final = """
 - For a defect of `resolve`, z3 finds the smallest cluster that violates the property, and CPython confirms it.
 - For a defect of another operation, the search runs every test program on every initial cluster (world), with up to
   {faults} faults or other unusual answers from the chain layer, smallest runs first. Its counterexample ends with a
-  command. {replay}
+  command, which needs a clone; `hammer2-cluster findings` prints it with the path of the installed file.
+  {replay}
 - For a P or V finding, the model checker searches all states breadth first.
 
 ## Notation

@@ -280,7 +280,10 @@ class _LostQuorum(_InAnOperation):
                 "`repaired-2,-rechecked_write` it also prints 0, and no master is modified. With `repaired-2` it "
                 "prints 3, which is the error INCOMPLETE."
             ),
-            "The same defect in `resize` already shows on a single master.",
+            (
+                "The same defect in `resize` already shows on a single master. In the next run, the member has another "
+                "parent than the given one. So it is not resized, but the call reports success."
+            ),
             *super().counterexample(),
         ]
 

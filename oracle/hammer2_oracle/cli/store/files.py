@@ -24,6 +24,7 @@ from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.status import ExitStatus
 
 REWRITE: Final = (
+    "a listed file that it may have replaced fails in 'store get --soft'; "
     "get any file that you still need from the masters, and write the lost files again with 'store put --soft'; "
     "use 'store rm --soft' only on an entry 'damaged-0x...' that remains, and then run 'store merge'"
 )

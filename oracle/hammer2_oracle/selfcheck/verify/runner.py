@@ -177,8 +177,8 @@ def _reused(step: Step, *, keep: bool) -> Result | None:
         return None
     if record is None:
         return None
-    if keep:
-        evidence.write(record, evidence.KEPT)
+    if keep:  # the pass of an ordinary run has no commit, but its inputs are those of the present one
+        evidence.write(record._replace(commit=record.commit or evidence.commit()), evidence.KEPT)
     killed = {check: [*mutants] for check, mutants in record.noticed.items()}
     return Result(step, ExitStatus.AGREE, record.said, "", 0, 0, 0, killed, record.date)
 

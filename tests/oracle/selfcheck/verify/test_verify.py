@@ -145,6 +145,14 @@ def test_a_pass_that_an_interrupt_keeps_from_the_record_is_undecided(monkeypatch
     assert not list(evidence.read(evidence.KEPT))
 
 
+def test_keep_gives_a_reused_pass_the_present_commit(monkeypatch) -> None:
+    monkeypatch.setattr(evidence, "commit", lambda: "abc1234")
+    runner.run_steps([HOLDS])
+    [result] = runner.run_steps([HOLDS], keep=True, changed=True).results
+    assert result.reused
+    assert [record.commit for record in evidence.read(evidence.KEPT)] == ["abc1234"]
+
+
 def test_keep_stores_the_result_and_killed_mutants_in_the_repository() -> None:
     notices = "print('  noticed by a_rule, another: file.py:3: `a` became `b`'); print('1 noticed')"
     step = Step("notices", ("python", "-c", notices), 60)

@@ -295,7 +295,7 @@ class SoftView(View):
         """The advice about writes that cannot be read."""
         if self.doubt:
             return f"{self.doubt}; use 'store rescue --snapshot ROOT', move the image away, and replace the node"
-        return "put such a file on the soft master again, or remove the entry 'damaged-0x...' there to give it up"
+        return "put the lost file on the soft master again, or remove the entry 'damaged-0x...' there to give it up"
 
     def listing(self, label: bytes | None = None) -> Listing:
         """See ``View.listing``."""
