@@ -32,6 +32,7 @@ from hammer2_proofs.store.protocol import verification
 from hammer2_proofs.store.protocol.models import build
 from hammer2_proofs.store.protocol.mutation import EXPLORATIONS, TREES
 from hammer2_proofs.store.schedules.scenarios import COMPLETE, STANDARD
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.store.protocol.inductive import CONSEQUENCES, INDUCTIVE
@@ -122,7 +123,7 @@ def offered(family: Callable[[Wanted], Iterator[Obligation]]) -> list[str]:
 def test_every_property_is_carried_from_each_size_to_the_next() -> None:
     by_exchange = "the_order_of_slots_decides_only_between_equals"
     assert set(offered(sizes.obligations)) == {
-        f"{prop.name}: {count} slots and an absent one"
+        f"{prop.name}: {counted(count, 'slot')} and an absent one"
         for prop in PROPERTIES
         for count in range(1, 8)
         if prop.name != by_exchange
@@ -153,7 +154,7 @@ def test_the_naive_reference_imports_only_data_definitions() -> None:
 
 
 def test_completeness_is_proved_for_every_cluster_size() -> None:
-    assert offered(completeness.obligations) == [f"{count} slots" for count in range(9)]
+    assert offered(completeness.obligations) == [counted(count, "slot") for count in range(9)]
 
 
 def test_mutation_thresholds_are_not_lowered() -> None:

@@ -327,11 +327,13 @@ def test_ci_runs_lint_and_verify_and_test_and_stops_at_the_first_failure(tmp_pat
     (tmp_path / ".ci").mkdir()
     shutil.copy(ROOT / ".ci" / "run", tmp_path / ".ci" / "run")
     bin_directory = script(tmp_path / "bin" / "make", 'echo "$1"; test "$1" != "$BAD"').parent
+    script(tmp_path / ".venv" / "bin" / "hammer2-cluster", 'echo "$1"; test "$1" != "$BAD"')
     for bad, expected in {
-        "": ["lint", "verify-all", "fuzz-all", "test"],
+        "": ["lint", "verify-all", "conform", "fuzz-all", "test"],
         "lint": ["lint"],
         "verify-all": ["lint", "verify-all"],
-        "test": ["lint", "verify-all", "fuzz-all", "test"],
+        "conform": ["lint", "verify-all", "conform"],
+        "test": ["lint", "verify-all", "conform", "fuzz-all", "test"],
     }.items():
         finished = subprocess.run(
             [tmp_path / ".ci" / "run"],
