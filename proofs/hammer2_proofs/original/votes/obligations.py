@@ -30,6 +30,7 @@ from hammer2_proofs.original.votes.description import described, is_usual
 from hammer2_proofs.original.votes.inputs import any_roster, any_situation, domain, roster_domain
 from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
 from hammer2_proofs.original.votes.replay import replay
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.votes import properties
 from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES, Property
 from hammer2_spec.original.votes.situation import End
@@ -135,7 +136,7 @@ def _confirmed(holds: Callable[[], bool], text: str) -> str:
 def _of_lemma(lemma: Lemma, wanted: Wanted) -> Iterator[Obligation]:
     name = f"lemma: {lemma.holds.__name__}"
     if not lemma.is_for_any_size:
-        names = {count: f"{name}, {count} member{'s' * (count > 1)}" for count in SIZES}
+        names = {count: f"{name}, {counted(count, 'member')}" for count in SIZES}
         yield from (_lemma_of_size(lemma, names[count], count) for count in SIZES if wanted(names[count]))
     elif wanted(name):
         yield _first_order(name, partial(_any_size_lemma, lemma), partial(_lemma_of_size, lemma, name))
