@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage import notes as failures
 from hammer2_cluster.store.api.storage.notes import CAUSES, FILE, UNREADABLE
 from hammer2_cluster.store.device.file import FileDevice
@@ -261,6 +262,23 @@ def test_a_new_medium_without_room_for_the_files_is_refused_and_the_old_one_stay
     good("put", store, "-", "big", stdin=bytes(600_000))
     before = (store / "2.img").read_bytes()
     assert refused("replace", store, "2", "--size", "512K").startswith(f"{store}: the size is too small: the files")
+    assert (store / "2.img").read_bytes() == before
+
+
+@pytest.mark.parametrize(("remaining", "cause"), [([1], "the size is too small"), ([], "no quorum")])
+def test_nodes_may_drop_out_while_the_size_of_a_new_medium_is_checked(store, monkeypatch, remaining, cause):
+    good("put", store, "-", "big", stdin=bytes(600_000))
+    before = (store / "2.img").read_bytes()
+    take_view = Connection.view
+
+    def take_view_and_lose_nodes(connection):
+        view = take_view(connection)
+        volumes = connection.volumes(view.tid)
+        connection.volumes = lambda _tid: {node: volumes[node] for node in remaining}
+        return view
+
+    monkeypatch.setattr(Connection, "view", take_view_and_lose_nodes)
+    assert cause in run("replace", store, "2", "--size", "512K").stderr
     assert (store / "2.img").read_bytes() == before
 
 

@@ -5,6 +5,7 @@ from contextlib import suppress
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.errors import NoQuorumError, StoreError
 from hammer2_cluster.store.device.device import Device, DeviceError
+from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication.failure.restores import refusal
 from hammer2_cluster.store.tree.images import has_other_history, newest_header
 from hammer2_cluster.store.tree.volume import Volume
@@ -17,17 +18,23 @@ def is_left_out(connection: Connection, node: int) -> bool:
     return not (engine.failures.is_mounted(node) and engine.control.now.node(node).durable_tid)
 
 
+def holders_of(connection: Connection, view: View) -> dict[int, Volume]:
+    """Return the volumes with the viewed version, less those that have dropped out since. Raises NoQuorumError."""
+    volumes = connection.volumes(view.tid)
+    current = [node for node, root in view.live.items() if root.mirror_tid == view.tid and node in volumes]
+    if not current:
+        raise NoQuorumError(f"no quorum: {connection.diagnosis.causes()}")
+    return {node: volumes[node] for node in current}
+
+
 def require_same_history(connection: Connection, node: int) -> None:
     """Raise StoreError for the image of another store, and DivergedError for one with writes that this store lacks."""
     view = connection.view()
     if not is_left_out(connection, node):
         return
     # The view also reads the disks of nodes that are left out, so its first node may be this very one.
-    volumes = connection.volumes(view.tid)
-    holders = [other for other, root in view.live.items() if root.mirror_tid == view.tid and other in volumes]
-    if not holders:
-        raise NoQuorumError(f"no quorum: {connection.diagnosis.causes()}")
-    current = volumes[min(holders, key=lambda other: is_left_out(connection, other))].header
+    holders = holders_of(connection, view)
+    current = holders[min(holders, key=lambda other: is_left_out(connection, other))].header
     with connection.media.image_of(node) as local_image:
         image = local_image or connection.nodes.members().devices[node]
         try:

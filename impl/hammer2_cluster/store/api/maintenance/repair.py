@@ -22,7 +22,12 @@ from hammer2_cluster.store.api.client.soft_access import ConnectedMember, merge_
 from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots
 from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
 from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
-from hammer2_cluster.store.api.maintenance.outsiders import is_left_out, readable_volume, require_same_history
+from hammer2_cluster.store.api.maintenance.outsiders import (
+    holders_of,
+    is_left_out,
+    readable_volume,
+    require_same_history,
+)
 from hammer2_cluster.store.api.maintenance.reviving import RefusedError, revive
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.storage import notes
@@ -452,7 +457,6 @@ class Repair:
         view = self._connection.view()
         if size is None:
             return
-        volumes = self._connection.volumes(view.tid)
-        current = [volumes[node] for node, root in view.live.items() if root.mirror_tid == view.tid]
+        current = holders_of(self._connection, view).values()
         if size <= (used_bytes := min(volume.header.size - volume.freemap.free_bytes for volume in current)):
             raise StoreError(f"the size is too small: the files, snapshots and tables take {used_bytes} bytes")
