@@ -3,7 +3,6 @@
 import io
 import json
 import sys
-from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -11,20 +10,21 @@ from typing import Final
 
 import click
 
+from hammer2_cluster.core.errors import DamagedError, NotFoundError
 from hammer2_cluster.core.streams import Target
 from hammer2_cluster.store.api.reader import Reader, Rescue
 from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.files.directory import printable, shown
 from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.view import View
+from hammer2_cluster.store.files.view import Listing, View
 from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_oracle.cli.store.directory import byte_progress, complete, name_in_json, name_of
 from hammer2_oracle.terminal.files import sync_output
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_oracle.terminal.words import counted
 
 REWRITE: Final = (
-    "a listed file that it may have replaced fails in 'store get --soft'; "
     "get any file that you still need from the masters, and write the lost files again with 'store put --soft'; "
     "use 'store rm --soft' only on an entry 'damaged-0x...' that remains, and then run 'store merge'"
 )
@@ -52,18 +52,32 @@ def copy_out(reader: Reader, directory: Path, name: str, file: Path | None, labe
                 reader.download(name_of(name), target, snapshot=snapshot, progress=counter.advance)
 
 
-def _advice_for_one_node(damaged: Sequence[bytes], label: str | None, view: View) -> list[str]:
+def _is_hidden(name: bytes, view: SoftView) -> bool:
+    try:
+        with suppress(NotFoundError):  # removed since the listing
+            view.find(name)
+    except DamagedError:
+        return True
+    return False
+
+
+def _advice_for_one_node(listing: Listing, label: str | None, view: View) -> list[str]:
     """Say what to do about each damaged entry of a node that was read alone."""
-    advice = dict.fromkeys(damaged, "is damaged on this node; read it from the others, and run 'store resync'")
+    advice = dict.fromkeys(listing.damaged, "is damaged on this node; read it from the others, and run 'store resync'")
     if isinstance(view, SoftView) and (label is None or name_of(label) == LABEL):
         for name in advice.keys() & view.pending_names():
             advice[name] = f"is a pending write that cannot be read; {view.remedy if view.doubt else REWRITE}"
+        # These files stay out of ``listing.damaged``, because a program may remove the entries of that list.
+        if label is None and (hidden := [name for name in listing.sizes if _is_hidden(name, view)]):
+            others = f"and {counted(len(hidden) - 1, 'other listed file')} " if len(hidden) > 1 else ""
+            advice[hidden[0]] = f"{others}cannot be read here, because a lost write may have changed the content"
     return [f"{shown(name)} {text}" for name, text in advice.items()]
 
 
 def show_listing(reader: Reader, label: str | None, json_fields: dict[str, object] | None) -> ExitStatus:
     """Print the files, as JSON if there are fields for it. Damage is named, and makes the status 1."""
-    sizes, damaged, is_complete = reader.listing(snapshot=None if label is None else name_of(label))
+    listing = reader.listing(snapshot=None if label is None else name_of(label))
+    sizes, damaged, is_complete = listing
     if json_fields is None:
         for name, size in sizes.items():
             click.echo(f"{size:>12} {printable(name)}")
@@ -74,7 +88,7 @@ def show_listing(reader: Reader, label: str | None, json_fields: dict[str, objec
         )
     if damaged and isinstance(reader, SoftMember | Rescue):
         # Other nodes may have these files whole, so a removal could destroy good data.
-        for advice in reader._read(None, partial(_advice_for_one_node, damaged, label)):  # noqa: SLF001 - not public
+        for advice in reader._read(None, partial(_advice_for_one_node, listing, label)):  # noqa: SLF001 - not public
             complain(advice)
     else:
         for name in damaged:

@@ -35,6 +35,8 @@ def test_a_damaged_pending_write_is_put_again(store, part):
     for listing in run("ls", store, "--soft", "3"), run("rescue", store, "3"):
         assert listing.exit_code == 1
         assert "store put --soft" in listing.stderr
+        assert "'plan'" in listing.stderr
+        assert "'other'" not in listing.stderr
     assert run("get", store, "plan").stdout == "ONLINE"
     good("put", store, "-", "plan", "--soft", "3", stdin=b"again")
     for entry in json.loads(run("ls", store, "--soft", "3", "--json").stdout)["damaged"]:
