@@ -25,6 +25,13 @@ TITLE_WIDTH: Final = len("passed  ") + NAME_WIDTH
 """Aligns the counts of properties with the statements of the steps."""
 INDENT: Final = " " * 4
 STYLES: Final = {ExitStatus.AGREE: "", ExitStatus.UNDECIDED: "yellow"}
+TITLES: Final = {
+    Subject.ORIGINAL: "The reference for the 2015 code",
+    Subject.UPSTREAM: "The reference for upstream",
+    Subject.STORE: "The store",
+    None: "Several subjects",
+}
+"""A heading must not suggest that the C code itself is proved."""
 FAILURE_LINES: Final = 20
 """Lines of output that are shown of a step that did not pass, and has named no rule."""
 EXAMPLE_LINES: Final = 60
@@ -81,8 +88,7 @@ def _evidence(result: Result) -> list[str]:
 
 def groups(run: Run) -> Iterator[tuple[str, list[Result]]]:
     """Yield each heading with its results."""
-    for subject in (*Subject, None):
-        title = subject.value.capitalize() if subject else "Several subjects"
+    for subject, title in TITLES.items():
         results = [result for result in run.results if result.step.subject is subject]
         for kind in Kind:
             if passed := [result for result in results if result.step.kind is kind and not result.status]:
