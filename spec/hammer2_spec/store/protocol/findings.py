@@ -99,7 +99,8 @@ PROTOCOL_FINDINGS: dict[str, Finding] = {
         claims=("C01", "C05"),
         story=(
             "An operation continues on the remaining nodes. A node that fails in one operation and takes part in the "
-            "next has the new tid but lacks the earlier write."
+            "next has the new tid but lacks the earlier write. Likewise, a node that missed a recovery takes the new "
+            "tid but keeps a write that the recovery has dropped. The shortest trace shows this second case."
         ),
         mended="A node accepts a write only if it has exactly the preceding version.",
     ),
