@@ -10,14 +10,13 @@ from types import SimpleNamespace
 import pytest
 
 from hammer2_spec.vocabulary import Error, PfsType
-from tests.project.test_small_install import small  # noqa: F401 - a fixture
 from tests.support.paths import ROOT
 
 EXAMPLE = ROOT / "examples" / "repaired"
 
 
 @pytest.fixture
-def conform(small):  # noqa: F811 - the imported fixture
+def conform(small):
     def run(folder, *options):
         command = [sys.executable, "-m", "hammer2_oracle", "conform", "--json", "--slots=1", "--examples=5", *options]
         done = subprocess.run(

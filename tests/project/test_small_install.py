@@ -49,12 +49,6 @@ for line in sys.argv[2:]:
     done = CliRunner().invoke(main, shlex.split(line))
     print(done.exit_code, repr(done.stderr))
 """
-HIDE_PACKAGES = f"""
-from importlib.machinery import PathFinder
-
-find_spec = PathFinder.find_spec
-PathFinder.find_spec = lambda name, *rest: None if name in {list(FULL_INSTALL_ONLY)} else find_spec(name, *rest)
-"""
 SHOW_PROGRESS = """
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_proofs.support import progress
@@ -64,13 +58,6 @@ with progress.progress_display("reading", 4) as update:
     update(1)
 Screen().line("done", "bold")
 """
-
-
-@pytest.fixture
-def small(tmp_path):
-    """The arguments of a subprocess in which the other packages cannot be imported, nor in its children."""
-    (tmp_path / "sitecustomize.py").write_text(HIDE_PACKAGES)
-    return {"cwd": tmp_path, "env": os.environ | {"PYTHONPATH": str(tmp_path)}}
 
 
 def test_each_dependency_is_in_the_small_install_or_named_when_it_is_missing():
