@@ -7,7 +7,7 @@ def counted(number: int, noun: str) -> str:
     """Format a count with a regular noun: ``1 record``, ``2,000 records``."""
     if number == 1:
         return f"1 {noun}"
-    plural = f"{noun[:-1]}ies" if noun.endswith("y") else f"{noun}s"
+    plural = f"{noun[:-1]}ies" if re.search("[^aeiou]y$", noun) else f"{noun}s"
     return f"{number:,} {plural}"
 
 

@@ -46,6 +46,7 @@ from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduce
 from hammer2_proofs.original.decision.examples import told
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.shrinking import shrink
+from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote.shrinking import shrink as shrink_call
 from hammer2_spec.original.decision import notation
 from hammer2_spec.original.decision.configuration import Configuration
@@ -296,7 +297,7 @@ def _shrunk(case: Lifted, fails: Callable[[Lifted], bool]) -> Lifted:
 
 
 def _slots(sizes: Sequence[int]) -> str:
-    return f"{sizes[0]} to {sizes[-1]} slots" if len(sizes) > 1 else f"{sizes[0]} slot{'s' * (sizes[0] != 1)}"
+    return f"{sizes[0]} to {sizes[-1]} slots" if len(sizes) > 1 else counted(sizes[0], "slot")
 
 
 class _Printer:

@@ -46,6 +46,7 @@ from hammer2_proofs.store.schedules.media import (
     new_image,
 )
 from hammer2_proofs.store.schedules.mounting import mounted
+from hammer2_proofs.support.words import counted
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics, all_but
 from hammer2_spec.store.protocol.state import MECHANISMS
 from hammer2_spec.vocabulary import EMBEDDED_BYTES
@@ -189,7 +190,7 @@ class Scenario:
         parts = [
             f"{self.masters} masters",
             clients,
-            f"{self.faults} fault{'' if self.faults == 1 else 's'}{kinds}",
+            f"{counted(self.faults, 'fault')}{kinds}",
             resync,
             "answers in flight" if self.in_flight else "instant answers",
         ]
@@ -202,7 +203,7 @@ class Scenario:
             (self.again, "retries"),
             (self.told_apart is not None, f"distinguished writes: {self.told_apart}"),
             (self.without, f"without {self.without}"),
-            (self.delays is not None, f"{self.delays} delay{'' if self.delays == 1 else 's'}"),
+            (self.delays is not None, counted(self.delays or 0, "delay")),
         ]
         parts += [text for applies, text in options if applies]
         return ", ".join(parts)

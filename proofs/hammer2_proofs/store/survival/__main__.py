@@ -136,7 +136,7 @@ def explore_mounting(update: Update, bounds: Sequence[Bounds] = EXPLORED) -> str
     masters, writes = max(bound.masters for bound in bounds), max(bound.writes for bound in bounds)
     with_bad_headers = max(bound.masters for bound in bounds if bound.bad_headers)
     return (
-        f"{states:,} states of up to {masters} masters and {writes} write{'s' * (writes > 1)}, "
+        f"{states:,} states of up to {masters} masters and {counted(writes, 'write')}, "
         f"with decaying and unreadable headers on {with_bad_headers}"
     )
 

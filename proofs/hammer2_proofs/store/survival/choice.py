@@ -13,6 +13,7 @@ from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced
 from hammer2_proofs.engines.smt.values import conjunction, disjunction, equal, negation
 from hammer2_proofs.store.survival.machine import in_words
 from hammer2_proofs.store.survival.shapes import any_like
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store import recovery_model as model
 from hammer2_spec.store.recovery import Master
 
@@ -36,7 +37,7 @@ def obligations(masters: int) -> Iterator[Obligation]:
         hypotheses = (in_range, *(disjunction(negation(is_defined), assumed) for assumed, is_defined in lifted))
         for claim in claims:
             holds = lifter.lift(claim, situation, node)
-            name = f"recovery, {masters} master{'s' * (masters > 1)}: {in_words(claim)}"
+            name = f"recovery, {counted(masters, 'master')}: {in_words(claim)}"
             reproduce = partial(_reproduced, assumptions, claim, (situation, node))
             yield Obligation(name, hypotheses, conjunction(holds, lifter.defined), reproduce, z3_options=MOSTLY_BOOLEAN)
 

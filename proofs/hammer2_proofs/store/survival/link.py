@@ -37,6 +37,7 @@ from hammer2_proofs.store.survival.shapes import (
     plain,
     record_at,
 )
+from hammer2_proofs.support.words import counted
 from hammer2_spec.store import survival as abstract
 from hammer2_spec.store.protocol import model
 from hammer2_spec.store.protocol.reading import has_new_write, quorum_answers
@@ -296,11 +297,11 @@ class Link:
 
     @property
     def _size(self) -> str:
-        parts = [f"{self.masters} master{'s' * (self.masters > 1)}"]
+        parts = [counted(self.masters, "master")]
         if self.clients != CLIENTS:
             parts.append(f"{self.clients} clients")
         if self.slaves != SLAVES:
-            parts.append(f"{self.slaves} slave{'s' * (self.slaves != 1)}")
+            parts.append(counted(self.slaves, "slave"))
         return ", ".join(parts)
 
     def obligations(self) -> Iterator[Obligation]:

@@ -6,6 +6,7 @@ Each node has a directory with the file. The content of the file is a *stamp*: a
 from functools import cache
 from typing import Final, NamedTuple
 
+from hammer2_proofs.support.words import counted
 from hammer2_spec.vocabulary import PfsType
 
 NO_STAMP: Final = 0
@@ -54,7 +55,7 @@ class World(NamedTuple):
             if letter in self.nodes
         }
         counts |= {"client": self.clients, "write": self.writes, "fault": self.faults}
-        parts = [_counted(count, noun) for noun, count in counts.items()]
+        parts = [f"unlimited {noun}s" if count is None else counted(count, noun) for noun, count in counts.items()]
         if self.half_copies:
             parts.append("half-done copies")
         if self.broken_sessions:
@@ -66,12 +67,6 @@ class World(NamedTuple):
         if self.pfs_nmasters is not None:
             parts.append(f"pfs_nmasters {self.pfs_nmasters}")
         return ", ".join(parts)
-
-
-def _counted(count: int | None, noun: str) -> str:
-    if count is None:
-        return f"unlimited {noun}s"
-    return f"1 {noun}" if count == 1 else f"{count} {noun}s"
 
 
 class Version(NamedTuple):

@@ -42,7 +42,7 @@ _HEURISTICS: Final = {
 
 def bounds_of(size: Size) -> str:
     """Describe the bounds and the heuristics of a size."""
-    bounds = [f"late for up to {size.calls} waiting call{'s' * (size.calls > 1)}"]
+    bounds = [f"late for up to {counted(size.calls, 'waiting call')}"]
     if size.episodes > 1:
         bounds.append(f"up to {counted(size.episodes, 'time')}")
     if size.paces == tuple(Pace):

@@ -16,6 +16,7 @@ from hammer2_proofs.original.interleavings.cluster.machine import InterleavingMa
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
 from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.subject import Step
+from hammer2_proofs.support.words import counted
 
 MASTERS: Final = 3
 BASIC_RULES: Final = ("lock", "modify", "unlock", "fail", "reconnect", "resync")
@@ -30,7 +31,7 @@ class Scope(NamedTuple):
 
     def __str__(self) -> str:
         phases = ", ".join(phase for kind in self.crash_kinds for phase in kind)
-        return f"{MASTERS} masters, {self.clients} client{'s' * (self.clients > 1)}, crashes at {phases}"
+        return f"{MASTERS} masters, {counted(self.clients, 'client')}, crashes at {phases}"
 
 
 class Crash(NamedTuple):
