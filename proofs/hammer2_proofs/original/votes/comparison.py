@@ -5,7 +5,7 @@ from itertools import islice
 from typing import NamedTuple, TypeVar
 
 from hammer2_proofs.original.votes.arguments import first_difference, recorded_decisions
-from hammer2_proofs.original.votes.description import described
+from hammer2_proofs.original.votes.description import described, described_result
 from hammer2_proofs.original.votes.drawing import situations
 from hammer2_proofs.original.votes.outlines import OUTLINES
 from hammer2_proofs.original.votes.replay import observable, replay
@@ -40,8 +40,11 @@ def broken_rule(situation: Situation) -> str:
     for prop in PROPERTIES:
         if prop.second is None and operation in prop.operations and not prop.holds(situation, result):
             return prop.sentence
-    with recorded_decisions() as outlined:
-        expected = OUTLINES[operation](situation)
+    try:
+        with recorded_decisions() as outlined:
+            expected = OUTLINES[operation](situation)
+    except Exception:  # noqa: BLE001 - an outline calls the real decisions, also where its operation skips them
+        return OUTLINE
     if result != observable(expected, situation.call):
         return OUTLINE
     return ARGUMENTS if first_difference(real, outlined, len(situation.nodes)) else ""
@@ -64,7 +67,7 @@ def failure_in(situation: Situation) -> Failure | None:
         situation = smaller
     lines = [described(situation)]
     if rule == OUTLINE:
-        lines.append(described(situation, OUTLINES[OPERATION_OF[Call(situation.call)]]).splitlines()[-1])
+        lines.append(described_result(situation, OUTLINES[OPERATION_OF[Call(situation.call)]]))
     if rule == ARGUMENTS:
         lines.append(_other_arguments(situation))
     return Failure(rule, "\n".join(lines))

@@ -23,8 +23,8 @@ def is_usual(s: Situation) -> bool:
     return s.focus is not None and s.flags & ACCESS == access_through(s.roster.types[s.focus])
 
 
-def described(situation: Situation, run: Callable[[Situation], Result] = replay) -> str:
-    """Describe a situation and, at the end, the result of the real operation or of an outline."""
+def described(situation: Situation) -> str:
+    """Describe a situation and, at the end, the result of the real operation."""
     call = Call(situation.call)
     focus = format_focus(situation.focus) if situation.lost_tid is None else f"lost at tid {situation.lost_tid}"
     head = f"{call.name.lower()} with {format_nmasters(situation.roster.nmasters)}, focus {focus}"
@@ -39,11 +39,16 @@ def described(situation: Situation, run: Callable[[Situation], Result] = replay)
         f"  node {i}, {type_name(pfs_type)}: {_node(call, node)}"
         for i, (pfs_type, node) in enumerate(zip(situation.roster.types, situation.nodes, strict=True))
     ]
+    return "\n".join([head, *nodes, described_result(situation, replay)])
+
+
+def described_result(situation: Situation, run: Callable[[Situation], Result]) -> str:
+    """Describe the result or the exception of the real operation, or of an outline."""
     try:
-        end = _result(call, run(situation))
+        end = _result(Call(situation.call), run(situation))
     except Exception as error:  # noqa: BLE001 - a wrong operation can raise anything
         end = f"raises {error!r}\n{indent(first_frames(error), '  ')}"
-    return "\n".join([head, *nodes, f"  {'the real operation' if run is replay else 'its outline'} {end}"])
+    return f"  {'the real operation' if run is replay else 'its outline'} {end}"
 
 
 def _member(member: Member) -> str:

@@ -21,12 +21,14 @@ RANDOM_RUN: Final = "a random run"
 def result_of(mutant: Mutant) -> MutantResult:
     """Run the checks of the step on a mutant. The random runs come first, because they are quick."""
     with running(compiled(mutant.text, mutant.function), votes, mutant.function):
-        if first_failure(RUNS, DEFAULT_SEED) is not None:
-            return MutantResult.of(mutant, RANDOM_RUN)
         try:
+            if first_failure(RUNS, DEFAULT_SEED) is not None:
+                return MutantResult.of(mutant, RANDOM_RUN)
             return _proved(mutant)
         except Refused as refusal:
             return MutantResult(mutant, Outcome.INVALID, detail=refusal.reason)
+        except Exception as error:  # noqa: BLE001 - one mutant must not end the run; it counts as not killed
+            return MutantResult(mutant, Outcome.CRASHED, detail=repr(error))
 
 
 def _proved(mutant: Mutant) -> MutantResult:

@@ -13,6 +13,7 @@ from hammer2_proofs.engines.mutation.mutants import mutate
 from hammer2_proofs.engines.mutation.score import Outcome
 from hammer2_proofs.engines.smt.obligations import Obligation
 from hammer2_proofs.original.votes import __main__ as step
+from hammer2_proofs.original.votes import comparison
 from hammer2_proofs.original.votes.comparison import ARGUMENTS, OUTLINE, first_failure
 from hammer2_proofs.original.votes.drawing import situations
 from hammer2_proofs.original.votes.mutation import result_of
@@ -75,3 +76,21 @@ def test_a_mutant_of_the_decisions_is_killed_and_removed_again():
     mutant = next(each for each in mutate(votes).mutants if each.function == "write_error")
     assert result_of(mutant).outcome is Outcome.KILLED
     assert votes.write_error(1, 0, 1) == 0
+
+
+def fail(*_):
+    raise TypeError("no such slot")
+
+
+def test_an_exception_in_an_outline_is_reported_with_its_run(monkeypatch):
+    monkeypatch.setitem(comparison.OUTLINES, "lock", fail)
+    failure = comparison.first_failure(comparison.RUNS, seed=1)
+    assert failure.rule == comparison.OUTLINE
+    assert "its outline raises TypeError('no such slot')" in failure.run
+
+
+def test_a_mutant_on_which_the_checker_crashes_is_not_killed(monkeypatch):
+    monkeypatch.setattr(comparison, "broken_rule", fail)
+    result = result_of(mutate(votes).mutants[0])
+    assert result.outcome is Outcome.CRASHED
+    assert "no such slot" in result.detail
