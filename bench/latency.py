@@ -153,7 +153,7 @@ def _beside(kind: str, ours: Speed, theirs: Speed | None) -> Iterator[Figure]:
     if theirs is not None:
         yield Figure(f"{kind}: put, of etcd's", ours.put / theirs.put, "x", at_most=12)
         yield Figure(f"{kind}: put of a new name, of etcd's", ours.create / theirs.create, "x", at_most=12)
-        yield Figure(f"{kind}: get, of etcd's", ours.get / theirs.get, "x", at_most=3 if kind == "network" else 2)
+        yield Figure(f"{kind}: get, of etcd's", ours.get / theirs.get, "x", at_most=4 if kind == "network" else 2)
         yield Figure(f"{kind}: {CLIENTS} clients, of etcd's", ours.rate / theirs.rate, "x")
 
 

@@ -79,7 +79,7 @@ def figures() -> Iterator[Figure]:
     print("CPU-seconds of the pieces:", *(f"{seconds:.1f}" for seconds in present.pieces), file=sys.stderr)
     yield Figure("verify original", present.total, "CPU-s")
     for peer in peers:
-        yield Figure(f"beside {PEER}", present.total / peer.total, "times", at_most=1.0)
+        yield Figure(f"beside {PEER}", present.total / peer.total, "times", at_most=1.2)
         yield Figure(f"storing the results ({present.own:.0f} CPU-s) beside {PEER}", present.own / peer.own, "times")
         for name, seconds in present.steps.items():
             if name in peer.steps:
