@@ -88,7 +88,7 @@ def show_listing(reader: Reader, label: str | None, json_fields: dict[str, objec
         )
     if damaged and isinstance(reader, SoftMember | Rescue):
         # Other nodes may have these files whole, so a removal could destroy good data.
-        for advice in reader._read(None, partial(_advice_for_one_node, listing, label)):  # noqa: SLF001 - not public
+        for advice in reader._read(None, partial(_advice_for_one_node, listing, label)):  # noqa: SLF001 - the advice needs the view, which no public method offers
             complain(advice)
     else:
         for name in damaged:
