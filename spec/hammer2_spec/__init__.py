@@ -10,7 +10,7 @@ of ``original.claims``. A ghost field exists only to state a property; no real m
 from hammer2_spec._aliases import MOVED, RENAMED
 from hammer2_spec._compat import install_aliases
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, SEED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, REPAIRED_3, SEED, Semantics
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
 
 install_aliases(__name__, MOVED, RENAMED)
@@ -20,6 +20,7 @@ __all__ = [
     "FOREIGN",
     "REPAIRED",
     "REPAIRED_2",
+    "REPAIRED_3",
     "SEED",
     "ClusterFlag",
     "Configuration",

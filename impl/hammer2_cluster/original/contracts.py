@@ -19,14 +19,15 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.effects import conservation, entry, lookups, writing
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
-from hammer2_spec.original.semantics import SEED, Semantics
+from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics, repairs_of
 from hammer2_spec.vocabulary import ClusterFlag
 
-ALL_REPAIRS: Final = Semantics._fields
+ALL_REPAIRS: Final = repairs_of(REPAIRED_2)
+"""All repairs that a single call needs. A contract with these needs holds with and without the later ones."""
 SEQUENTIAL: Final = ("sequential",)
 """The need of a contract that reads state which late nodes or other clients may change during or after the call."""
 IDEAL: Final = ALL_REPAIRS + SEQUENTIAL
-"""All repairs, and no late node. Nodes may still fail."""
+"""Those repairs, and no late node. Nodes may still fail."""
 
 _CLUSTERS: Final = ("cluster", "cparent", "ocluster")
 """The arguments that may be NULL. Such a call is exempt, and ends as it does in C."""
@@ -58,7 +59,7 @@ def _met_by(arguments: Mapping[str, Any]) -> frozenset[object]:
 def _met_by_runner(
     semantics: Semantics, runner: type, chain_layer: type, waived: Collection[Kind | str]
 ) -> frozenset[object]:
-    met: list[object] = [repair for repair, is_on in zip(ALL_REPAIRS, semantics, strict=True) if is_on]
+    met: list[object] = [*repairs_of(semantics)]
     met.append(Kind.POSTCONDITION)
     if semantics != SEED:  # the original answers a wrong call with its own warning or assertion
         met.append(Kind.PRECONDITION)

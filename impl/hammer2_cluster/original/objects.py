@@ -35,6 +35,8 @@ class Pfs:
     """The type of each node; entry i belongs to member i of every cluster."""
     pfs_nmasters: int
     """Number of configured masters, reachable or not, 0..255."""
+    behind: set[int] = field(default_factory=set)
+    """The slots of the marked nodes, under the repair marked_nodes. Only the caller's resync removes one."""
 
 
 @dataclass(slots=True, eq=False)

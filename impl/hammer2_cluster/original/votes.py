@@ -224,3 +224,15 @@ def is_in_sync(view: View, states: tuple[Hashable, ...], member: Slot, state: Ha
         return True
     masters = {i for i in sound(view.slots) if view.slots[i].type == PfsType.MASTER and view.slots[i].tid == view.tid}
     return member.tid == view.tid and (member.type == PfsType.SLAVE or any(states[i] == state for i in masters))
+
+
+# ---- the marks
+
+
+def to_mark(nodes: set[int], took: set[int], touched: set[int]) -> set[int]:
+    """Return the nodes to mark at the end of a write, whether it is accepted or refused (L1388-1413).
+
+    If any unmarked master took the write, it stands, and all other nodes lack it. Otherwise it has only damaged the
+    nodes that it touched.
+    """
+    return nodes - took if took else touched

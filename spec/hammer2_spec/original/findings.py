@@ -587,4 +587,64 @@ FINDINGS: dict[str, Finding] = {
         ),
         mended="Unlocking clears the six flags of the decision. The error stays for the caller.",
     ),
+    "F47": Finding(
+        repair="marked_nodes",
+        title="A node that has missed a write is trusted again",
+        lines="1388-1413",
+        claims=("C02", "C83"),
+        story=(
+            "A tid changes only at a flush, so no vote shows that a node lacks a write. The comments ask for a lasting "
+            "mark, but no code sets one. After a failed modify, the next lock can therefore read a block that was "
+            "never filled. The repair of F20 makes this worse, because it skips slaves and unreadable masters. After "
+            "one transient read error, the skipped master is the focus again, and the next modsync copies its old data "
+            "over an accepted write. Without any fault, a slave delivers a file that a rename has replaced."
+        ),
+        mended=(
+            "The PFS has a set of marked nodes, and a mark counts as an error of the member until a resync. If any "
+            "unmarked master holds a write, accepted or refused, every master and slave that lacks it is marked. "
+            "Otherwise the nodes that it has damaged are. A soft write does the same among the soft members. A write "
+            "votes after it has marked, and a search votes on its parent again if any node is marked."
+        ),
+    ),
+    "F48": Finding(
+        repair="kept_unreadable",
+        title="One read error removes a member from a directory's cluster",
+        lines="838-840, 932-934",
+        claims=("C02", "C37"),
+        story=(
+            "The repairs of F33 and F43 remove a member that a search cannot read. If that is the soft master, the "
+            "masters take over without an error: its files are reported as absent, and writes go to the masters. A "
+            "master that is removed has no vote on any later key."
+        ),
+        mended="The member stays in the parent. Its error excludes it until a search locks the directory again.",
+    ),
+    "F49": Finding(
+        repair="rejoined_scans",
+        title="A master that lacks one element has no vote in the rest of a scan",
+        lines="915-926",
+        claims=("C02", "C62"),
+        story=(
+            "next asks only the members that hold the present element. If two of three masters each have a different "
+            "bad indirect block, every key has a sound majority, but every scan ends with INCOMPLETE."
+        ),
+        mended=(
+            "next looks up the following key on each readable member that holds no element. A single search that "
+            "crosses the bad blocks of a majority is still refused."
+        ),
+    ),
+    "F50": Finding(
+        repair="no_soft_fallback",
+        title="The masters stand in for a soft master whose write has failed",
+        lines="505-514, 1300-1311",
+        claims=("C37",),
+        story=(
+            "The repaired writes remove a member on which they fail, for example because its disk is full. Without its "
+            "soft master, the cluster is served by the masters, which lack all soft writes. The failed write reports "
+            "an error, but later calls do not. A load from a cluster without a focus can read the masters too."
+        ),
+        mended=(
+            "If a write removes a cluster's last soft master, it removes all members, so the caller must look the "
+            "cluster up again. A load without a focus reads only the soft masters, if the cluster has any."
+        ),
+    ),
 }

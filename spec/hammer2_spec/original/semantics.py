@@ -1,8 +1,8 @@
 """Select which defects of the original are repaired: one named switch per repair.
 
 ``SEED`` is the original, bug for bug. A named set of repairs never changes its meaning, because records and ports
-refer to it: ``REPAIRED`` is the first set, and ``REPAIRED_2`` has every repair. Other values describe an implementation
-with some repairs: ``parse("seed,+majority_tid")``, ``parse("repaired,-fresh_focus")``.
+refer to it: ``REPAIRED_3`` is the recommended set, and ``REPAIRED`` and ``REPAIRED_2`` are older. Other values describe
+an implementation with some repairs: ``parse("seed,+majority_tid")``, ``parse("repaired-3,-fresh_focus")``.
 """
 
 from typing import NamedTuple
@@ -158,34 +158,69 @@ class Semantics(NamedTuple):
     cleared_access: bool = False
     """Unlocking clears the flags of the decision together with the focus (L602-612)."""
 
+    # Added by repaired-3.
+
+    marked_nodes: bool = False
+    """A write marks the nodes that lack it, and a mark counts as an error until a resync (promised at L1388-1413)."""
+
+    kept_unreadable: bool = False
+    """A member that a search cannot read stays in the parent, where its error excludes it (L838-840, L932-934)."""
+
+    rejoined_scans: bool = False
+    """next also asks the readable members that lack the scan's present element (L915-926)."""
+
+    no_soft_fallback: bool = False
+    """No other member stands in for a soft master after a failed write, or in a load before a vote (L505-514)."""
+
+
+def _up_to(last: str) -> Semantics:
+    """Return the set that ends with this switch. New switches are appended, so they never enter an earlier set."""
+    count = Semantics._fields.index(last) + 1
+    return Semantics(*[True] * count)
+
 
 RESOLVE_REPAIRS = Semantics._fields[:8]
 """The switches of the decision for a given number of masters."""
 VERSION_2_REPAIRS = ("counted_masters", "isolated_errors", "cleared_access")
+VERSION_3_REPAIRS = ("marked_nodes", "kept_unreadable", "rejoined_scans", "no_soft_fallback")
 
 SEED = Semantics()
-REPAIRED = Semantics(*(name not in VERSION_2_REPAIRS for name in Semantics._fields))
-REPAIRED_2 = Semantics(*(True for _ in Semantics._fields))
-BASES = {"seed": SEED, "repaired": REPAIRED, "repaired-2": REPAIRED_2}
+REPAIRED = _up_to("searches_from_above")
+REPAIRED_2 = _up_to("cleared_access")
+REPAIRED_3 = _up_to("no_soft_fallback")
+BASES = {"seed": SEED, "repaired": REPAIRED, "repaired-2": REPAIRED_2, "repaired-3": REPAIRED_3}
 
 
 def is_repaired(semantics: Semantics) -> bool:
-    """Return whether this is one of the complete sets of repairs."""
-    return semantics in (REPAIRED_2, REPAIRED)
+    """Return whether this is one of the named sets of repairs."""
+    return semantics in (REPAIRED_3, REPAIRED_2, REPAIRED)
+
+
+def repairs_of(semantics: Semantics) -> tuple[str, ...]:
+    """Return the switches that are on."""
+    return tuple(name for name, on in zip(Semantics._fields, semantics, strict=True) if on)
+
+
+def first_set_with(*repairs: str) -> str:
+    """Return the name of the oldest set of repairs that has all of these."""
+    for name, base in BASES.items():
+        if base != SEED and set(repairs) <= set(repairs_of(base)):
+            return name
+    raise ValueError(f"no set of repairs has {', '.join(repairs)}")
 
 
 def all_but(repair: str) -> Semantics:
     """Return the set that introduced a repair, without that repair."""
-    return (REPAIRED_2 if repair in VERSION_2_REPAIRS else REPAIRED)._replace(**{repair: False})
+    return BASES[first_set_with(repair)]._replace(**{repair: False})
 
 
 def parse(text: str) -> Semantics:
-    """Parse a named set, optionally followed by switches: ``seed,+majority_tid``, ``repaired-2,-fresh_focus``.
+    """Parse a named set, optionally followed by switches: ``seed,+majority_tid``, ``repaired-3,-fresh_focus``.
 
     Without a set, ``+name`` adds to ``seed`` and ``-name`` removes from ``repaired``, and all signs must be equal.
     ``original`` is another name of ``seed``. Raises ValueError, which names the offending word.
     """
-    bases = {name: frozenset(switch for switch, on in base._asdict().items() if on) for name, base in BASES.items()}
+    bases = {name: frozenset(repairs_of(base)) for name, base in BASES.items()}
     on = chosen(text, Semantics._fields, {**bases, "original": bases["seed"]})
     return Semantics(*(name in on for name in Semantics._fields))
 
@@ -204,7 +239,7 @@ def describe(semantics: Semantics) -> str:
     for name, named in BASES.items():
         if semantics == named:
             return name
-    added = [f"+{name}" for name, on in zip(Semantics._fields, semantics, strict=True) if on]
-    base = "repaired-2" if any(getattr(semantics, name) for name in VERSION_2_REPAIRS) else "repaired"
-    removed = [f"-{name}" for name, on in BASES[base]._asdict().items() if on and not getattr(semantics, name)]
+    added = [f"+{name}" for name in repairs_of(semantics)]
+    base = first_set_with(*repairs_of(semantics))
+    removed = [f"-{name}" for name in repairs_of(BASES[base]) if not getattr(semantics, name)]
     return min(",".join(added), ",".join([base, *removed]).removeprefix("repaired,"), key=len)
