@@ -591,7 +591,7 @@ FINDINGS: dict[str, Finding] = {
         repair="marked_nodes",
         title="A node that has missed a write is trusted again",
         lines="1388-1413",
-        claims=("C02", "C83"),
+        claims=("C82", "C83"),
         story=(
             "A tid changes only at a flush, so no vote shows that a node lacks a write. The comments ask for a lasting "
             "mark, but no code sets one. After a failed modify, the next lock can therefore read a block that was "
