@@ -14,7 +14,7 @@ import pytest
 from hammer2_oracle.cli import main
 from tests.support.paths import ROOT
 
-RELEASES = ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae", "28ad891", "60f7fa0"]
+RELEASES = ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae", "28ad891", "60f7fa0", "32d4cb0"]
 
 
 def interface_of(release):
