@@ -1,8 +1,8 @@
 """Compute an operation's changes by comparing the state before and after it.
 
-Each step of an operation trace lists only the chains, clusters and inodes that it has changed. ``Watch`` produces that
-list from the live objects. The *record format* is that of ``record``, in which objects refer to each other by number.
-Snapshots are plain tuples, and only those that differ are converted.
+Each step of an operation trace lists only the chains, clusters, inodes and marks that it has changed. ``Watch``
+produces that list from the live objects. The *record format* is that of ``record``, in which objects refer to each
+other by number. Snapshots are plain tuples, and only those that differ are converted.
 """
 
 import operator
@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from msgspec import UNSET
 
-from hammer2_cluster.original.objects import Chain, Cluster, Inode
+from hammer2_cluster.original.objects import Chain, Cluster, Inode, Pfs
 from hammer2_oracle.operations.record import CHAIN_FIELDS, ChainChange, ChainRecord, ClusterRecord, Runs, State
 from hammer2_oracle.operations.recorded import number, pack
 from hammer2_spec.vocabulary import INODE_BYTES
@@ -47,6 +47,10 @@ class Seen(Protocol):
     @property
     def inodes(self) -> Sequence[Inode]:
         """The inodes by number."""
+
+    @property
+    def pmps(self) -> Sequence[Pfs]:
+        """The PFSs by number."""
 
     @property
     def freed(self) -> Sequence[int]:
@@ -112,6 +116,7 @@ class Watch:
         """The latest snapshot."""
         self._clusters = self._see_clusters()
         self._inodes = self._see_inodes()
+        self._marks = {n: sorted(pfs.behind) for n, pfs in enumerate(world.pmps)}
 
     def _see_clusters(self) -> dict[int, Fields]:
         return {number: _see_cluster(cluster) for number, cluster in self.world.clusters.items()}
@@ -119,21 +124,29 @@ class Watch:
     def _see_inodes(self) -> list[int]:
         return [inode.flags for inode in self.world.inodes]
 
+    def changed_marks(self) -> dict[int, list[int]]:
+        """Return the marks of each PFS that has others than at the previous call of ``changes``."""
+        now = (sorted(pfs.behind) for pfs in self.world.pmps)
+        return {n: marks for n, marks in enumerate(now) if marks != self._marks[n]}
+
     def changes(self) -> State:
         """Return the changes since the previous call."""
         was = self.chains
         clusters = self._see_clusters()
         chains = look(self.world.chains, was)
         inodes = self._see_inodes()
+        marks = self.changed_marks()
         state = State(
             {n: _record_of_cluster(seen) for n, seen in clusters.items() if seen != self._clusters.get(n)} or UNSET,
             sorted(n for n in self.world.freed if n in self._clusters) or UNSET,
             {n: chains.change(n, was) for n in chains.differing(was)} or UNSET,
             {n: new for n, (new, old) in enumerate(zip(inodes, self._inodes, strict=True)) if new != old} or UNSET,
+            marks or UNSET,
         )
         self._clusters = clusters
         self.chains = chains
         self._inodes = inodes
+        self._marks |= marks
         return state
 
 

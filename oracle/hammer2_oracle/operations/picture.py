@@ -50,6 +50,7 @@ def draw_cluster(cluster: Cluster) -> str:
     head = (
         f"cluster {cluster.id}: refs {cluster.refs}, {' '.join(names_of(cluster.flags, ClusterFlag)) or 'no flags'}"
         f", {counted(cluster.pmp.pfs_nmasters, 'master') if cluster.pmp else 'no pfs'}"
+        f"{f', marked nodes {sorted(cluster.pmp.behind)}' if cluster.pmp and cluster.pmp.behind else ''}"
         f"{f', error {cluster.error}' if cluster.error else ''}"
         f"{f', focus on chain {focus.id} (not a member)' if focus is not None and strange else ''}"
     )

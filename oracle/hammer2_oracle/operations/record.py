@@ -25,6 +25,8 @@ Runs = list[tuple[Count, U8]]
 """Run-length coded bytes."""
 Bit = Literal[0, 1]
 Types8 = Annotated[list[U8], Meta(min_length=8, max_length=8)]
+Marks = Annotated[list[Annotated[int, Meta(ge=0, le=7)]], Meta(max_length=8)]
+"""The slots of a PFS's marked nodes, in any order. Only the repair marked_nodes has marks."""
 Name = Annotated[str, Meta(max_length=1024)]
 
 
@@ -36,10 +38,11 @@ class Record(Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class PfsRecord(Record):
-    """A PFS: the type of each of its nodes, and how many masters it has."""
+    """A PFS: the type of each of its nodes, how many masters it has, and the slots of its marked nodes."""
 
     types: Types8
     nmasters: U8
+    behind: Marks | UnsetType = UNSET
 
 
 class InodeRecord(Record):
@@ -150,6 +153,8 @@ class State(Record):
     freed: list[Id] | UnsetType = UNSET
     chains: dict[Id, ChainChange] | UnsetType = UNSET
     inodes: dict[Id, U32] | UnsetType = UNSET
+    behind: dict[Id, Marks] | UnsetType = UNSET
+    """All marks of each PFS whose marks have changed."""
 
 
 # ---- calls on the layers below, and their effects in the order in which they are applied
@@ -538,6 +543,7 @@ _ENVIRONMENT = [
     ("set", list[tuple[Id, FieldName, FieldValue]] | UnsetType, UNSET),
     ("poke", list[tuple[Id, U32, U32, U8]] | UnsetType, UNSET),
     ("pmp", list[PfsChange] | UnsetType, UNSET),
+    ("behind", dict[Id, Marks] | UnsetType, UNSET),
 ]
 
 OUTCOMES = "^(ok|fault|uaf|kkassert:L[0-9]{1,4}|panic:(illegal|unknown)_node_type)$(?!\n)"

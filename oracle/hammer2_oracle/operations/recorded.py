@@ -108,7 +108,7 @@ class RecordedWorld:
     """The objects of a trace, by number."""
 
     def __init__(self, world: World) -> None:
-        self.pmps = [Pfs(n, tuple(pfs.types), pfs.nmasters) for n, pfs in enumerate(world.pmps)]
+        self.pmps = [Pfs(n, tuple(pfs.types), pfs.nmasters, set(pfs.behind or ())) for n, pfs in enumerate(world.pmps)]
         self.inodes = [Inode(n, inode.vp, inode.flags) for n, inode in enumerate(world.inodes)]
         self.chains: list[Chain] = []
         self.add_chains(world.chains)
@@ -190,6 +190,11 @@ class RecordedWorld:
                 pfs = self.pmps[change.pmp]
                 pfs.pfs_types = tuple(change.types)
                 pfs.pfs_nmasters = change.nmasters
+        self._set_marks(getattr(args, "behind", UNSET))
+
+    def _set_marks(self, marks: dict[int, list[int]] | UnsetType) -> None:
+        for number, slots in (marks or {}).items():
+            self.pmps[number].behind = set(slots)
 
     def become(self, state: State) -> None:
         """Apply the recorded changes of a step."""
@@ -206,6 +211,7 @@ class RecordedWorld:
             self.set_cluster(self.clusters.get(number) or self.clusters.setdefault(number, Cluster(number)), record)
         for number in state.freed or ():
             self.clusters.pop(number, None)
+        self._set_marks(state.behind)
 
     def apply(self, fx: Changes) -> None:
         """Apply a call's effects, other than its reference and lock counting."""

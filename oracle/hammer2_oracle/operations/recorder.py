@@ -130,7 +130,7 @@ class Recording:
         if not isinstance(client, Model):
             client.observer = self
             client.on = LoggingRunner(cast(ChainLayer, self), client.on.semantics, client.model.notes)
-        for n, pfs in enumerate(self._pfss()):
+        for n, pfs in enumerate(self.pmps):
             pfs.id = n
         self._world: records.World | None = None
         self._steps: list[Any] = []
@@ -144,10 +144,12 @@ class Recording:
         self._watch = Watch(self)
         self._seen = self._watch.chains
 
-    def _pfss(self) -> list[Pfs]:
-        return [pfs for pfs in (self._model.pfs, self._model.spmp) if pfs is not None]
-
     # ---- observed state
+
+    @property
+    def pmps(self) -> Sequence[Pfs]:
+        """The PFSs by number."""
+        return [pfs for pfs in (self._model.pfs, self._model.spmp) if pfs is not None]
 
     @property
     def chains(self) -> Sequence[Chain]:
@@ -312,13 +314,13 @@ class Recording:
             )
 
     def _current_world(self) -> records.World:
-        pmps = [records.PfsRecord(list(pfs.pfs_types), pfs.pfs_nmasters) for pfs in self._pfss()]
+        pmps = [records.PfsRecord([*pfs.pfs_types], pfs.pfs_nmasters, sorted(pfs.behind) or UNSET) for pfs in self.pmps]
         inodes = [records.InodeRecord(inode.vp, inode.flags) for inode in self._model.inodes]
         chains = self._seen.records()
         return records.World(pmps, inodes, chains, [cluster_record(cluster) for cluster in self.clusters.values()])
 
     def _note_edits(self) -> None:
-        """Record the caller's own data writes and references as an ``env`` step."""
+        """Record the caller's own data writes, references and marks as an ``env`` step."""
         was = self._seen
         changes = self._changes({}, before=True)
         poke = [
@@ -328,7 +330,11 @@ class Recording:
             for position, byte in enumerate(new)
             if old[position] != byte
         ]
-        env = {"set": changes.get("set", UNSET), "poke": _runs(poke) or UNSET}
+        env = {
+            "set": changes.get("set", UNSET),
+            "poke": _runs(poke) or UNSET,
+            "behind": self._watch.changed_marks() or UNSET,
+        }
         if any(value is not UNSET for value in env.values()):
             self._step("env", env, "ok", [])
 

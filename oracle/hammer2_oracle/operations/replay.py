@@ -60,6 +60,7 @@ def compare_result(recorded: object, ours: object) -> None:
 
 def compare_state(recorded: State, ours: State) -> None:
     """Compare the changes of an operation. Raise Diverged."""
+    _compare("behind", {n: sorted({*slots}) for n, slots in (recorded.behind or {}).items()}, ours.behind)
     for kind in ("clusters", "chains", "inodes"):
         _compare(kind, getattr(recorded, kind), getattr(ours, kind))
     freed = sorted(recorded.freed or ()) or UNSET
@@ -85,7 +86,7 @@ def _compare(kind: str, recorded: Args, ours: Args) -> None:
 
 
 def runner_for(chains: ChainLayer, semantics: Semantics, *, accepts_misuse: bool = False) -> Waiving:
-    """Return a runner for records. With all repairs, a call must meet the preconditions unless ``accepts_misuse``.
+    """Return a runner for records. A named set of repairs checks the preconditions, unless ``accepts_misuse``.
 
     Postconditions are off: they assume the chain layer's guarantees, which a record need not keep, and every result is
     compared with the record anyway.

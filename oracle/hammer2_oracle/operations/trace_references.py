@@ -102,6 +102,8 @@ class Objects:
                 self._expect(change.pmp, self._pmps, f"{path}.pmp[{i}][0]")
         elif isinstance(pmp, int):
             self._expect(pmp, self._pmps, f"{path}.pmp")
+        for number in getattr(args, "behind", None) or ():
+            self._expect(number, self._pmps, f"{path}.behind")
         self.assign(getattr(args, "set", None) or (), f"{path}.set")
         for i, (number, *_) in enumerate(getattr(args, "poke", None) or ()):
             self.chain(number, f"{path}.poke[{i}][0]")

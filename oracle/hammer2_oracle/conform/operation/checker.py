@@ -85,13 +85,15 @@ def performances(trace: records.Trace) -> Iterator[OperationCase]:
                 chains[n] = structs.replace(chains[n], **fields)
         for n, flags in (step.state.inodes or {}).items():
             inodes[n] = structs.replace(inodes[n], flags=flags)
+        for n, marks in (step.state.behind or {}).items():
+            pmps[n] = structs.replace(pmps[n], behind=marks or UNSET)
         clusters |= step.state.clusters or {}
         for n in step.state.freed or ():
             clusters.pop(n, None)
         following += sum(_allocates(call) for call in step.calls)
         if op == "env":
             for change in getattr(step.args, "pmp", None) or ():
-                pmps[change.pmp] = records.PfsRecord(change.types, change.nmasters)
+                pmps[change.pmp] = structs.replace(pmps[change.pmp], types=change.types, nmasters=change.nmasters)
 
 
 def _allocates(call: records.AnyCall) -> bool:

@@ -40,7 +40,13 @@ def changes_in(state: records.State, before: GivenWorld, calls: Sequence[AskedCa
     }
     flags_before = [inode.flags for inode in before.inodes]
     inodes = {number: flags for number, flags in (state.inodes or {}).items() if flags != _item(flags_before, number)}
-    return records.State(clusters or UNSET, sorted(freed) or UNSET, chains or UNSET, inodes or UNSET)
+    stated = {number: sorted({*slots}) for number, slots in (state.behind or {}).items()}
+    marks = {number: slots for number, slots in stated.items() if slots != _marks_in(before).get(number)}
+    return records.State(clusters or UNSET, sorted(freed) or UNSET, chains or UNSET, inodes or UNSET, marks or UNSET)
+
+
+def _marks_in(world: GivenWorld) -> dict[int, list[int]]:
+    return {number: sorted({*(pfs.behind or ())}) for number, pfs in enumerate(world.pmps)}
 
 
 def _item(objects: Sequence[Item], number: int) -> Item | None:
@@ -77,6 +83,7 @@ def compare_states(before: GivenWorld, expected: records.State, got: records.Sta
     if expected.freed != got.freed:
         raise Diverged("state.freed", expected.freed or [], got.freed or [])
     initial: dict[str, dict[int, Any]] = {
+        "behind": _marks_in(before),  # first, because wrong marks also lead to a wrong vote
         "clusters": before.clusters,
         "chains": dict(enumerate(before.chains)),
         "inodes": {number: inode.flags for number, inode in enumerate(before.inodes)},
@@ -107,7 +114,7 @@ def compare_values(path: str, expected: object, got: object) -> None:
     elif isinstance(expected, list) and isinstance(got, list):
         if path.endswith(".data"):
             _compare_data(path, expected, got)
-        elif len(expected) == len(got):
+        elif len(expected) == len(got) and not path.startswith("state.behind"):  # marks are a set
             for index, pair in enumerate(zip(expected, got, strict=True)):
                 compare_values(f"{path}[{index}]", *pair)
     raise Diverged(path, expected, got)
