@@ -16,7 +16,7 @@ The parts that they share:
     resolve       the vote as a pure function, which z3 proves; ``checked`` is its public entry
     votes         all other decisions, as pure functions that z3 proves too
     membership    applies them to the members of a cluster
-    writes        the loop of a write, with its failed and late members
+    writes        the loop of a write, with its failed and late members; ``marks`` remembers those that lack it
     searches      the same for lookups; ``matching`` collects their answers, and ``ascent`` keeps their lock order
     as_of         reads from one validated member
     objects       chains and clusters

@@ -1,7 +1,7 @@
 """Accessors of a cluster, and flag updates on all of its chains (L118-238, L1254-1276).
 
 All except setflush only touch memory, so they are plain functions. With the repair isolated_errors, a chain that has an
-error counts as absent.
+error counts as absent, and so does one on a marked node.
 """
 
 from collections.abc import Callable, Iterable
@@ -10,7 +10,7 @@ from dataclasses import replace
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import SEQUENTIAL, operation
-from hammer2_cluster.original.locking import focus_of
+from hammer2_cluster.original.locking import error_of, focus_of
 from hammer2_cluster.original.membership import writable_at_once
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner, reach
@@ -24,7 +24,7 @@ from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag, enc_check
 
 def _members(cluster: Cluster, semantics: Semantics) -> list[Chain]:
     if semantics.isolated_errors:
-        return [chain for _, chain in cluster.members() if chain.error == 0]
+        return [chain for i, chain in cluster.members() if error_of(semantics, cluster, i, chain) == 0]
     return [chain for _, chain in cluster.members()]
 
 
@@ -40,7 +40,8 @@ def _change_flags(cluster: Cluster, added: int, removed: int, semantics: Semanti
         if not (semantics.isolated_errors and chain.error):
             chain.flags = chain.flags & ~removed | added
 
-    _change_chains(cluster, range(cluster.nchains), change)
+    marked = cluster.pmp.behind if semantics.isolated_errors and semantics.marked_nodes and cluster.pmp else ()
+    _change_chains(cluster, [i for i in range(cluster.nchains) if i not in marked], change)
 
 
 @ensure(effects.the_result_is_1_if_a_member_has_another_size)
@@ -180,7 +181,7 @@ async def setflush(on: Runner, cluster: Cluster | None) -> None:
     items = cluster.array
 
     async def setflush_member(i: int) -> None:
-        if on.semantics.isolated_errors and deref(items[i].chain).error:
+        if on.semantics.isolated_errors and error_of(on.semantics, cluster, i, deref(items[i].chain)):
             return
         on.chains.setflush(deref(items[i].chain))
 

@@ -74,7 +74,7 @@ async def narrowed(
     await on.tell(view, leave, slots=[i for i in range(view.nchains) if i != chosen], fills=view)
     types = [each if each == PfsType.CACHE else PfsType.NONE for each in deref(cluster.pmp).pfs_types]
     types[chosen] = PfsType.SOFT_SLAVE
-    view.pmp = Pfs(deref(cluster.pmp).id, types, 0)
+    view.pmp = Pfs(deref(cluster.pmp).id, types, 0, deref(cluster.pmp).behind)
     return view
 
 

@@ -6,7 +6,7 @@ The chain layer would ascend on one node while the client holds blocks on the ot
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.locking import inode_of, resolve
 from hammer2_cluster.original.membership import carry, follow, readable, remove
-from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.vocabulary import BrefType, Lookup, Resolve
 
@@ -36,10 +36,28 @@ async def back_to_the_directory(
         if locked_element is not None:
             await _lock_element(on, locked_element, shared)
     for i in unreadable:
-        if i in asked:
+        if i in asked and not on.semantics.kept_unreadable:
             await remove(on, cparent, i)
     resolve(on, cparent)
     follow(on, cparent, focus_slot)
+
+
+async def can_search(on: Runner, parent: ClusterItem, beg: int, end: int, flags: int) -> bool:
+    """Return whether a member that was sent a search is still readable. Runs on the node.
+
+    With kept_unreadable, an earlier search may have left a late member at a bad block. The client has not seen that,
+    so the member returns to the directory on its own if this search goes beyond the block.
+    """
+    if not (on.semantics.kept_unreadable and on.semantics.believed_lookups):
+        return True
+    block = deref(parent.chain)
+    if block.error and not _covers(block, beg, end):
+        parent.chain = inode_of(block)
+        on.chains.ref(parent.chain)
+        on.chains.unlock(block)
+        shared = Resolve.SHARED if flags & Lookup.SHARED else 0
+        await on.chains.lock(parent.chain, Resolve.ALWAYS | Resolve.NOREF | shared)
+    return not deref(parent.chain).error
 
 
 def _covers(parent: Chain, beg: int, end: int) -> bool:

@@ -125,8 +125,8 @@ class ChainLayer(Kernel, Protocol):
     async def modify(self, chain: Chain, flags: int) -> None:
         """Make a chain writable: load its data and copy it to new storage.
 
-        Always sets MODIFIED. After an I/O error, ``error`` is IO and there is no data. The node has then failed, so
-        no later lock finds the old data. With OPTDATA, data that was not loaded may stay unloaded.
+        Always sets MODIFIED. After an I/O error, ``error`` is IO and there is no data. A later lock may clear that
+        error, and read the new storage although it was never filled. With OPTDATA, unloaded data may stay unloaded.
         """
 
     async def resize(self, ip: Inode | None, parent: Chain, chain: Chain, nradix: int, flags: int) -> None:

@@ -28,6 +28,7 @@ SEQUENTIAL: Final = ("sequential",)
 """The need of a contract that reads state which late nodes or other clients may change during or after the call."""
 IDEAL: Final = ALL_REPAIRS + SEQUENTIAL
 """Those repairs, and no late node. Nodes may still fail."""
+MARKS: Final = (*ALL_REPAIRS, "marked_nodes")
 
 _CLUSTERS: Final = ("cluster", "cparent", "ocluster")
 """The arguments that may be NULL. Such a call is exempt, and ends as it does in C."""
@@ -105,6 +106,7 @@ def write_contracts(repair: str) -> Callable[[Function], Function]:
         ensure(writing.the_cluster_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True),
         quorum_contracts(repair),
         ensure(quorum_rules.only_accepted_members_are_written, needs=quorum_rules.ACCEPTANCE),
+        ensure(writing.success_marks_every_node_that_lacks_the_write, needs=MARKS),
         ensure(writing.success_leaves_write_access, needs=[repair]),
         ensure(writing.the_result_is_0_without_repairs),
     )
@@ -113,6 +115,7 @@ def write_contracts(repair: str) -> Callable[[Function], Function]:
 def search_contracts(*repairs: str) -> Callable[[Function], Function]:
     """Ensure the rules that lookup and next share, given the repairs by which the members of a result agree."""
     return _all_of(
+        snapshot(lambda on, cparent: lookups.deciding_focus(on, cparent), name="focus_slot", needs=IDEAL, costly=True),
         ensure(lookups.the_element_is_resolved_and_follows_the_focus_of_the_parent, needs=IDEAL, costly=True),
         ensure(lookups.a_search_fails_exactly_without_an_agreed_answer, needs=IDEAL, costly=True),
         ensure(lookups.exactly_the_readable_members_that_agree_stay, needs=IDEAL, costly=True),

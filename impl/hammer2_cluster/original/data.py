@@ -7,10 +7,11 @@ from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors, votes
 from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation
 from hammer2_cluster.original.locking import focus_of
-from hammer2_cluster.original.membership import view_of
+from hammer2_cluster.original.membership import soft_masters, view_of
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.decision.configuration import ABSENT
 from hammer2_spec.original.effects import data as effects
 from hammer2_spec.original.effects import entry
 from hammer2_spec.vocabulary import ChainFlag, Error
@@ -64,7 +65,10 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
     if on.semantics.valid_data:
         chains = dict(cluster.members())
         modified = {i for i, chain in chains.items() if chain.flags & ChainFlag.MODIFIED}
-        valid = votes.sources(view_of(on, cluster), modified, on.semantics)
+        view = view_of(on, cluster)
+        if on.semantics.no_soft_fallback and view.tid is None and (soft := soft_masters(cluster)):
+            view = view._replace(slots=tuple(slot if i in soft else ABSENT for i, slot in enumerate(view.slots)))
+        valid = votes.sources(view, modified, on.semantics)
         return sorted(valid, key=lambda i: (not is_resolved(on, chains[i]), i))
     return [next((i for i, chain in cluster.members() if chain.data is not None), 0)]
 

@@ -13,7 +13,8 @@ from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcom
 from hammer2_spec.original.effects import life_cycle, writing
 from hammer2_spec.original.effects import locking as effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
-from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType, Resolve
+from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error, PfsType, Resolve
 
 KEY_BITS = 64
 """Bits in a key, and therefore the maximum nesting depth of block tables."""
@@ -56,9 +57,16 @@ def nmasters_of(on: Runner, cluster: Cluster) -> int | None:
     return cluster.pmp.pfs_nmasters
 
 
+def error_of(semantics: Semantics, cluster: Cluster, i: int, chain: Chain) -> int:
+    """Return the error of a chain on the node of member i. With marked_nodes, the node's mark counts as one."""
+    if semantics.marked_nodes and not chain.error and cluster.pmp is not None and i in cluster.pmp.behind:
+        return Error.INCOMPLETE
+    return chain.error
+
+
 def slot_for(on: Runner, cluster: Cluster, i: int, chain: Chain) -> Slot:
     """Convert a chain on the node of member i to the input of the decisions."""
-    return Slot(True, type_of(cluster, i), tid_of(on, chain), chain.error)
+    return Slot(True, type_of(cluster, i), tid_of(on, chain), error_of(on.semantics, cluster, i, chain))
 
 
 def slots_of(on: Runner, cluster: Cluster, count: int | None = None) -> tuple[Slot, ...]:

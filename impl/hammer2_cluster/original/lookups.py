@@ -2,7 +2,7 @@
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.ascent import back_to_the_directory
+from hammer2_cluster.original.ascent import back_to_the_directory, can_search
 from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
@@ -14,13 +14,14 @@ from hammer2_cluster.original.contracts import (
 from hammer2_cluster.original.life_cycle import copy
 from hammer2_cluster.original.locking import lock, resolve, unlock
 from hammer2_cluster.original.matching import Match
-from hammer2_cluster.original.membership import follow, readable, recheck
+from hammer2_cluster.original.membership import follow, heed_marks, readable, recheck
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.searches import (
     advance_members,
     enough_parents,
     give_up,
+    key_to_rejoin_at,
     rejoin_scan,
     remove_outvoted_members,
     resolve_parent,
@@ -28,7 +29,6 @@ from hammer2_cluster.original.searches import (
 )
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import lookups as effects
-from hammer2_spec.original.effects import writing
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import ClusterFlag, Lookup, Resolve
 
@@ -119,6 +119,7 @@ async def lookup(
     """
     cparent = deref(cparent)
     await on.known(cparent)
+    await heed_marks(on, cparent)
     if on.semantics.searches_from_above:
         await back_to_the_directory(on, cparent, key_beg, key_end, flags)
     cluster = on.chains.kmalloc()
@@ -129,6 +130,8 @@ async def lookup(
 
     async def lookup_member(i: int) -> int:
         item = cluster.array[i]
+        if not await can_search(on, cparent.array[i], key_beg, key_end, flags):
+            return key_next
         item.chain, own_next = await on.chains.lookup(cparent.array[i], key_next, key_beg, key_end, flags)
         return own_next
 
@@ -169,7 +172,9 @@ async def next(  # noqa: A001 - the original's name
     cluster = deref(cluster)
     cluster.focus = None
     cparent = deref(cparent)
+    following_key = key_to_rejoin_at(cparent, cluster) if on.semantics.rejoined_scans else None
     await on.known(cparent)
+    await heed_marks(on, cparent)
     if not on.semantics.kept_focus:
         cparent.focus = None
     if not on.semantics.outvoted_members:
@@ -181,10 +186,12 @@ async def next(  # noqa: A001 - the original's name
     async def next_member(i: int) -> int | None:
         item = cluster.array[i]
         is_asked = cparent.array[i].chain is not None and i in readable_parents
-        if cluster.backlog is not None and item.chain is None:  # it has left while it was late
+        if item.chain is None and (on.semantics.rejoined_scans or cluster.backlog is not None):
+            if on.semantics.rejoined_scans:
+                item.resumes_at = following_key
             return await rejoin_scan(on, cparent.array[i], item, key_next, key_end, flags) if is_asked else None
         chain = deref(item.chain)
-        if not is_asked:
+        if not is_asked or (cparent.backlog and on.semantics.kept_unreadable and deref(cparent.array[i].chain).error):
             if flags & Lookup.NOLOCK:
                 on.chains.drop(chain)
             else:
@@ -214,7 +221,8 @@ async def _resolve_or_drop(on: Runner, cparent: Cluster, cluster: Cluster, match
 
 
 @require(rules.is_locked, "a locked cluster")
-@ensure(writing.the_cluster_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
+@snapshot(effects.deciding_focus, name="focus_slot", needs=IDEAL, costly=True)
+@ensure(effects.the_child_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
 @ensure(effects.the_parent_is_the_agreed_directory, needs=IDEAL, costly=True)
 @ensure(effects.the_parent_is_a_new_cluster_of_the_pfs_or_of_super_roots, needs=IDEAL, costly=True)
 @ensure(effects.each_slot_holds_the_parent_of_its_member, needs=ALL_REPAIRS, costly=True)
@@ -240,6 +248,7 @@ async def parent(on: Runner, cluster: Cluster | None) -> Cluster:
         NullDereference: the cluster is NULL.
     """
     cluster = deref(cluster)
+    await heed_marks(on, cluster)
     cparent = await copy(on, cluster)  # each slot then moves from the child to its parent
     cparent.flags = ClusterFlag.LOCKED
     released = await _let_go_of_all(on, cparent) if on.semantics.released_children else {}

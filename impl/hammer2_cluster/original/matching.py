@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import votes
-from hammer2_cluster.original.locking import inode_of, slot_for, type_of
+from hammer2_cluster.original.locking import error_of, inode_of, slot_for, tid_of, type_of
 from hammer2_cluster.original.membership import follow_moved_parent, release, roster_of, view_of
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
@@ -50,6 +50,9 @@ def comparison(on: Runner, cluster: Cluster) -> Callable[[int], None]:
 
     def compare(i: int) -> None:
         chain = deref(cluster.array[i].chain)
+        if on.semantics.kept_unreadable and chain.error and chain.bref.type == BrefType.INDIRECT:
+            if tid_of(on, chain) == view.tid:  # its error excludes it, and a later search may avoid this block
+                return
         if not votes.is_in_sync(view, states, slot_for(on, cluster, i, chain), _state_of(chain)):
             release(on, cluster.array[i], view.flags & ClusterFlag.LOCKED != 0, refs)
             if chain.error and type_of(cluster, i) == PfsType.MASTER:  # a later key of a scan may need its vote
@@ -84,7 +87,8 @@ class Match:
         self._line = first_assertion
         self._first: Element | None = None
         self._found: dict[int, Element | None] = {}
-        self._unread: list[int] = []
+        self.unread: list[int] = []
+        """The slots that abstain."""
         self.winner: Element | None = None
         """The answer that has won the vote of ``outvoted``."""
         self.searched: set[int] = set()
@@ -94,13 +98,17 @@ class Match:
     def take(self, i: int, answer: Answer) -> None:
         """Add one member's answer. When repaired, a member that cannot read its directory abstains."""
         follow_moved_parent(self._on, self._cparent, answer.parent, i)
-        if self._on.semantics.abstaining_members and deref(self._cparent.array[i].chain).error:
-            self._unread.append(i)
+        if self._on.semantics.abstaining_members and self._has_failed(i):
+            self.unread.append(i)
             return
         self._found[i] = None if answer.chain is None else element(answer.chain)
         self._key_nexts[i] = answer.key_next
         if not self._on.semantics.outvoted_members and answer.chain is not None:
             self._focus_and_assert_agreement(i, answer.chain)
+
+    def _has_failed(self, i: int) -> bool:
+        """A late member's node may also have been marked since it was asked."""
+        return error_of(self._on.semantics, self._cparent, i, deref(self._cparent.array[i].chain)) != 0
 
     def key_next(self) -> int:
         """Return the key to continue at, or 0 at the end of the key space."""
@@ -144,7 +152,7 @@ class Match:
         outvoted = [i for i in found if i not in winners]
         for i in outvoted:
             self._found[i] = None
-        return outvoted + self._unread
+        return outvoted + self.unread
 
     def _found_there(self) -> dict[int, Element | None]:
         """Return the answers that count. When repaired, a node that disconnected after answering has no vote."""

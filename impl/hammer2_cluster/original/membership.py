@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import votes
-from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, tid_of
+from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, tid_of, type_of
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original.votes.situation import Roster
@@ -88,6 +88,12 @@ def write_access(cluster: Cluster, under: Cluster | None = None) -> int:
     return CLUSTER_WROK & cluster.flags & (CLUSTER_WROK if under is None else under.flags)
 
 
+def soft_masters(cluster: Cluster) -> list[int]:
+    """Return the slots of the soft masters among the members, including late ones."""
+    held = [i for i, item in enumerate(cluster.array) if item.owes or item.chain is not None]
+    return [i for i in held if type_of(cluster, i) == PfsType.SOFT_MASTER]
+
+
 def takes_writes(above: Chain | None) -> bool:
     """Return whether a node can write under this parent. A late member may have left or hit a read error."""
     return above is not None and above.error == 0
@@ -155,10 +161,14 @@ async def settle_write(on: Runner, failed: Sequence[int], granted: int, *cluster
     """
     for cluster in clusters:
         prompt = [i for i in failed if not cluster.array[i].owes]
+        soft = soft_masters(cluster) if on.semantics.no_soft_fallback else []
         remove_late(on, cluster, lambda i: i in failed)
         for i in prompt:
             if cluster.array[i].chain is not None:
                 await remove(on, cluster, i)
+        if soft and set(soft).issubset(failed):  # the others lack the soft writes
+            for i in range(cluster.nchains):
+                await remove(on, cluster, i, is_known=False)
     await recheck(on, *clusters)
     return refusal(clusters[0], granted)
 
@@ -175,6 +185,12 @@ async def recheck(on: Runner, *clusters: Cluster) -> None:
     await on.known(*clusters)
     for cluster in clusters:
         decide_anew(on, cluster)
+
+
+async def heed_marks(on: Runner, cluster: Cluster) -> None:
+    """Vote again if a write through another cluster may have marked a member. A refused cluster stays refused."""
+    if on.semantics.marked_nodes and cluster.pmp is not None and cluster.pmp.behind and not cluster.error:
+        await recheck(on, cluster)
 
 
 def follow(on: Runner, cluster: Cluster, i: int | None) -> None:

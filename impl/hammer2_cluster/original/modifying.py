@@ -77,7 +77,10 @@ async def resize(
 
     write = await begin_write_under(on, cparent, cluster)
     await write_members(on, write, resize_member)
-    return await end_write(on, write) if on.semantics.rechecked_write else 0
+    error = await end_write(on, write) if on.semantics.rechecked_write else 0
+    if on.semantics.marked_nodes:
+        await recheck(on, cparent)  # the marks count there too
+    return error
 
 
 @require(rules.is_locked, "a locked cluster")

@@ -4,11 +4,13 @@ from collections.abc import Collection
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import votes
+from hammer2_cluster.original.ascent import can_search
 from hammer2_cluster.original.life_cycle import drop
-from hammer2_cluster.original.locking import resolve, slots_of
+from hammer2_cluster.original.locking import error_of, nmasters_of, resolve, slots_of
 from hammer2_cluster.original.matching import Answer, Element, Match, by_slot, element, identity_of
 from hammer2_cluster.original.membership import carry, decide_anew, follow, readable, remove, remove_late, roster_of
 from hammer2_cluster.original.objects import Cluster, ClusterItem
+from hammer2_cluster.original.resolve import resolve as decide
 from hammer2_cluster.original.runner import Runner, Step, Until
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag, Error
 
@@ -48,7 +50,8 @@ async def advance_members(on: Runner, cparent: Cluster, cluster: Cluster, match:
         return Answer(previous, cluster.array[i].chain, key_next)
 
     slots = range(max(cparent.nchains, cluster.nchains) if on.semantics.uneven_clusters else cparent.nchains)
-    scanning = [i for i in slots if _may_go_on(cluster.array[i])]
+    rejoining = readable(on, cparent) if on.semantics.rejoined_scans else ()
+    scanning = [i for i in slots if _may_go_on(cluster.array[i]) or i in rejoining]
     answers = on.ask(cluster, advance_member, slots=scanning, even_empty=True, fills=cparent, until=match.decided)
     async for i, answer in answers:
         if answer is not None:
@@ -61,16 +64,26 @@ def _may_go_on(item: ClusterItem) -> bool:
     return item.chain is not None
 
 
+def key_to_rejoin_at(cparent: Cluster, cluster: Cluster) -> int | None:
+    """Return the first key after a scan's element, or None if that is the parent itself, with embedded data."""
+    elements = dict(cluster.members())
+    if any(chain is cparent.array[i].chain for i, chain in elements.items()):
+        return None
+    return min((chain.bref.key + 2**chain.bref.keybits for chain in elements.values()), default=None)
+
+
 async def rejoin_scan(
     on: Runner, parent: ClusterItem, item: ClusterItem, key_next: int, key_end: int, flags: int
 ) -> int | None:
-    """Look up the next element for a member that has left at an unreadable one. Return its key_next, or else None.
+    """Look up the next element for a member that lacks the present one. Return its key_next, or else None.
 
-    Only a runner with late members removes such a member. Under the sequential one, it stays in the scan.
+    Without rejoined_scans, that is only a member which a runner with late members has removed at an unreadable element.
     """
     key_beg = item.resumes_at
     if key_beg is None or key_beg > key_end:
         return None
+    if not await can_search(on, parent, key_beg, key_end, flags):
+        return key_next
     item.chain, own_next = await on.chains.lookup(parent, key_next, key_beg, key_end, flags)
     return own_next
 
@@ -86,10 +99,11 @@ async def remove_outvoted_members(on: Runner, cparent: Cluster, cluster: Cluster
     for i in range(cluster.nchains) if outvoted is None else outvoted:
         await remove(on, cluster, i, is_known=outvoted is not None)
     if outvoted is None:
-        _refuse(cparent)
+        _refuse(on, cparent)
         return False
     for i in outvoted:
-        await remove(on, cparent, i)
+        if not (on.semantics.kept_unreadable and i in match.unread):
+            await remove(on, cparent, i)
     if outvoted or is_focus_late:
         decide_anew(on, cparent)
     for _, chain in cluster.members():
@@ -107,7 +121,9 @@ def _remove_late_losers(
         return (None if chain is None else element(chain)) != winner
 
     def is_outvoted(i: int) -> bool:
-        return i in searched and (deref(cparent.array[i].chain).error != 0 or differs(i))
+        if deref(cparent.array[i].chain).error:
+            return i in searched and not on.semantics.kept_unreadable
+        return i in searched and differs(i)
 
     remove_late(on, cparent, is_outvoted)
     remove_late(on, cluster, differs)
@@ -122,10 +138,14 @@ async def give_up(on: Runner, cluster: Cluster, has_winner: bool) -> None:
     await drop(on, cluster)
 
 
-def _refuse(cluster: Cluster) -> None:
+def _refuse(on: Runner, cluster: Cluster) -> None:
     """Mark the cluster inaccessible because no quorum agrees on its identity or contents."""
     cluster.error = Error.INCOMPLETE
     cluster.flags &= ~CLUSTER_RDOK & ~CLUSTER_WROK
+    if on.semantics.marked_nodes:  # members may have failed or been marked since the last vote
+        synced = ClusterFlag.MSYNCED | ClusterFlag.SSYNCED
+        verdict = decide(slots_of(on, cluster), nmasters_of(on, cluster), None, cluster.flags, on.semantics)
+        cluster.flags = cluster.flags & ~synced | verdict.flags & synced
 
 
 # ---- parent
@@ -156,12 +176,14 @@ async def resolve_parent(on: Runner, cparent: Cluster, child: Cluster) -> None:
     resolve(on, cparent)
     follow(on, cparent, focus_slot)
     if not is_agreed and not cparent.error:
-        _refuse(cparent)
+        _refuse(on, cparent)
 
 
 async def _remove_moved_members(on: Runner, child: Cluster, cparent: Cluster, focus_slot: int | None) -> bool:
     """Remove members whose directory differs from the majority's from both clusters. Return False without one."""
-    directories = {i: identity_of(above) for i, above in cparent.members() if not above.error}
+    directories = {
+        i: identity_of(above) for i, above in cparent.members() if not error_of(on.semantics, child, i, above)
+    }
     winners = votes.winners(roster_of(on, child), set(directories), by_slot(directories), focus_slot)
     if not winners:
         return False
@@ -169,7 +191,7 @@ async def _remove_moved_members(on: Runner, child: Cluster, cparent: Cluster, fo
 
     def has_moved(i: int) -> bool:
         above = cparent.array[i].chain
-        return above is not None and not above.error and identity_of(above) not in agreed
+        return above is not None and not error_of(on.semantics, child, i, above) and identity_of(above) not in agreed
 
     remove_late(on, child, has_moved)
     remove_late(on, cparent, has_moved)

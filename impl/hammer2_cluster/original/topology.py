@@ -5,9 +5,10 @@ from dataclasses import replace
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation, write_contracts
+from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, MARKS, operation, write_contracts
 from hammer2_cluster.original.locking import resolve, unlock
-from hammer2_cluster.original.membership import follow, recheck, takes_writes, writable
+from hammer2_cluster.original.marks import Effect, Progress
+from hammer2_cluster.original.membership import follow, recheck, refusal, takes_writes, writable
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.writes import (
@@ -17,6 +18,7 @@ from hammer2_cluster.original.writes import (
     begin_write_under,
     end_write,
     insert_members,
+    mark_nodes,
     write_members,
 )
 from hammer2_spec.original import cluster_rules as rules
@@ -57,6 +59,7 @@ def _cluster_to_create(
 @ensure(effects.an_element_with_hard_access_has_a_quorum_at_its_focus, needs=QUORUM)
 @ensure(effects.an_element_with_a_sound_majority_is_served, needs=MAJORITY)
 @ensure(effects.only_accepted_members_are_written, needs=ACCEPTANCE)
+@ensure(effects.success_marks_every_node_without_the_element, needs=MARKS)
 @ensure(effects.success_gives_a_writable_element, needs=["reported_create"])
 @operation
 async def create(
@@ -102,14 +105,21 @@ async def create(
         return await on.chains.create(cparent.array[i], cluster.array[i], owner, key, keybits, type, bytes, flags)
 
     error = None
-    async for i, error in insert_members(on, write, cparent, create_member, checks_parent=reported):
-        if not reported:
-            kkassert(error == 0, "L1010")
-            if cluster.focus is None or cparent.focus is cparent.array[i].chain:
-                cluster.focus = cluster.array[i].chain
-    cluster.nchains = max(cluster.nchains, cparent.nchains) if on.semantics.uneven_clusters else cparent.nchains
+    try:
+        async for i, error in insert_members(on, write, cparent, create_member, checks_parent=reported):
+            if not reported:
+                kkassert(error == 0, "L1010")
+                if cluster.focus is None or cparent.focus is cparent.array[i].chain:
+                    cluster.focus = cluster.array[i].chain
+        cluster.nchains = max(cluster.nchains, cparent.nchains) if on.semantics.uneven_clusters else cparent.nchains
+        refused = await end_write(on, write, cparent) if reported else 0
+    except BaseException:  # a cancelled creation is not undone
+        await mark_nodes(write)
+        raise
+    if not refused:
+        await mark_nodes(write)
     if reported:
-        return await _keep_or_undo(on, write, cparent, supplied, focus_slot)
+        return await _keep_or_undo(on, write, refused, cparent, supplied, focus_slot)
     resolve(on, cluster)
     follow(on, cluster, focus_slot)
     return error, cluster
@@ -157,7 +167,10 @@ async def rename(
         return 0 if chain.parent is cparent.array[i].chain else Error.IO
 
     write = await begin_write_under(on, cparent, cluster)
-    await wait_for(insert_members(on, write, cparent, rename_member, checks_parent=on.semantics.believed_writes))
+    try:
+        await wait_for(insert_members(on, write, cparent, rename_member, checks_parent=on.semantics.believed_writes))
+    finally:
+        await mark_nodes(write)
     return await end_write(on, write, cparent) if on.semantics.reported_rename else 0
 
 
@@ -213,14 +226,19 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
 
 
 async def _keep_or_undo(
-    on: Runner, write: Write, cparent: Cluster, supplied: Cluster | None, focus_slot: int | None
+    on: Runner, write: Write, error: int, cparent: Cluster, supplied: Cluster | None, focus_slot: int | None
 ) -> tuple[int, Cluster | None]:
     """Keep an element that a quorum has taken. Otherwise destroy a new one, or detach the supplied one again."""
-    error = await end_write(on, write, cparent)
+    if write.progress and not error:  # the first vote came before the marks
+        await recheck(on, write.cluster, cparent)
+        error = refusal(write.cluster, write.granted)
     if not error:
         follow(on, write.cluster, focus_slot)
         return 0, write.cluster
-    await detach(on, write.cluster, write.slots, Delete.PERMANENT if supplied is None else 0, cparent)
+    await detach(on, write.cluster, write.slots, Delete.PERMANENT if supplied is None else 0, cparent, write.progress)
+    if write.progress:
+        await write.progress.mark_after_undoing(write.slots)
+        await recheck(on, write.cluster)
     await recheck(on, cparent)  # a member that could not undo the creation has an error now
     if supplied is None:
         await unlock(on, write.cluster)
@@ -228,16 +246,25 @@ async def _keep_or_undo(
 
 
 async def detach(
-    on: Runner, cluster: Cluster, slots: Sequence[int], flags: int, cparent: Cluster | None = None
+    on: Runner,
+    cluster: Cluster,
+    slots: Sequence[int],
+    flags: int,
+    cparent: Cluster | None = None,
+    progress: Progress | None = None,
 ) -> None:
     """Delete each attached chain, including late ones, from its parent, which must be locked.
 
     flags: Delete bits. cparent: the parents' cluster, if its vote must count the errors of the deletion.
+    progress: that of the write which this takes back.
     """
 
     async def detach_member(i: int) -> None:
         chain = deref(cluster.array[i].chain)
-        if chain.parent is not None:
-            await on.chains.delete(chain.parent, chain, flags)
+        above = chain.parent
+        if above is not None:
+            await on.chains.delete(above, chain, flags)
+            if progress and chain.parent is None and not above.error:
+                progress.effects[i] = Effect.UNCHANGED
 
     await on.tell(cluster, detach_member, slots=slots, fills=cparent)

@@ -6,7 +6,7 @@ The cluster operations run here unchanged. Late nodes are handled by four rules:
 - A slot with an outstanding answer counts as absent. Later steps still queue behind that one, so a late lock is
 followed by its unlock.
 - Once a cluster is resolved, each late member compares itself with the quorum. If it differs, it leaves the cluster.
-- A disconnected node sends no more answers, and its slots are empty.
+- A disconnected node sends no more answers, and its slots are empty. With marked_nodes, it is also marked.
 """
 
 from collections import Counter, deque
@@ -20,9 +20,9 @@ from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.locking import forget_decision, resolve, type_of
+from hammer2_cluster.original.locking import error_of, forget_decision, resolve, type_of
 from hammer2_cluster.original.matching import comparison
-from hammer2_cluster.original.membership import is_quorum_known
+from hammer2_cluster.original.membership import QUORUM_TYPES, SOFT_TYPES, is_quorum_known
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Answer, Step, Until
 from hammer2_cluster.runners.node import Errand, Fenced, Suspended, suspended
@@ -169,7 +169,7 @@ class FrontEnd:
         if iocb.cluster.array[slot].chain is not chain:  # the cluster has moved on, and released it
             return Error.IO
         await self.chains.lock(chain, Resolve.ALWAYS | Resolve.SHARED)
-        result = chain.error or bytes(deref(chain.data))
+        result = error_of(self.semantics, iocb.cluster, slot, chain) or bytes(deref(chain.data))
         self.chains.unlock(chain)
         return result
 
@@ -512,6 +512,8 @@ class FrontEnd:
             for slot in [slot for slot, node in outstanding.items() if node == number]:
                 del outstanding[slot]
         for cluster in list(self._known.values()):
+            if self.semantics.marked_nodes and type_of(cluster, number) in QUORUM_TYPES | SOFT_TYPES:
+                deref(cluster.pmp).behind.add(number)  # it may have lost writes that it had not flushed (L1403)
             slots = range(len(cluster.array)) if type_of(cluster, 0) == PfsType.SUPROOT else (number,)
             for slot in slots:
                 item = cluster.array[slot]

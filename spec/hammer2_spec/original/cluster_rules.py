@@ -8,7 +8,7 @@ slots, of which the first ``nchains`` are in use. ``owes`` counts the replies th
 """
 # ruff: noqa: D102 - the fields mean what they mean in hammer2_cluster.original.objects
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Protocol
 
 from hammer2_spec.original.semantics import Semantics
@@ -75,6 +75,8 @@ class PfsView(Protocol):
     def pfs_types(self) -> Sequence[int]: ...
     @property
     def pfs_nmasters(self) -> int: ...
+    @property
+    def behind(self) -> Collection[int]: ...
 
 
 class ClusterView(Protocol):
@@ -116,6 +118,17 @@ def members_of(cluster: ClusterView) -> dict[int, ChainView]:
     """Return the same chains as ``chains_of``, by slot."""
     slots = enumerate(cluster.array[: cluster.nchains])
     return {slot: item.chain for slot, item in slots if item.chain is not None and not item.owes}
+
+
+def marked_slots(semantics: Semantics, cluster: ClusterView) -> Collection[int]:
+    """Return the slots of the marked nodes. A mark counts as the error INCOMPLETE of a member without another one."""
+    return cluster.pmp.behind if semantics.marked_nodes and cluster.pmp is not None else ()
+
+
+def sound_members(semantics: Semantics, cluster: ClusterView) -> dict[int, ChainView]:
+    """Return the members that have neither an error nor a mark."""
+    marked = marked_slots(semantics, cluster)
+    return {slot: chain for slot, chain in members_of(cluster).items() if chain.error == 0 and slot not in marked}
 
 
 def focus_of(cluster: ClusterView) -> ChainView | None:

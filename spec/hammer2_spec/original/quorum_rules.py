@@ -8,7 +8,15 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import lru_cache
 from typing import Final, Protocol
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, focus_of, members_of
+from hammer2_spec.original.cluster_rules import (
+    ChainView,
+    ClusterView,
+    RunnerView,
+    focus_of,
+    marked_slots,
+    members_of,
+    sound_members,
+)
 from hammer2_spec.original.decision import properties
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.original.decision.resolve import resolve
@@ -20,6 +28,7 @@ from hammer2_spec.vocabulary import (
     BrefType,
     ChainFlag,
     ClusterFlag,
+    Error,
     PfsType,
 )
 
@@ -115,7 +124,7 @@ def trusted_slots(on: RunnerView, cluster: ClusterView) -> tuple[int, ...]:
 def slots_at_the_tid_of(on: RunnerView, cluster: ClusterView, focus: ChainView) -> list[int]:
     """Return the error-free members that vote with the tid of this chain."""
     tid = voting_tid(on, focus)
-    return [slot for slot, chain in members_of(cluster).items() if not chain.error and voting_tid(on, chain) == tid]
+    return [slot for slot, chain in sound_members(on.semantics, cluster).items() if voting_tid(on, chain) == tid]
 
 
 def validated_slots(on: RunnerView, cluster: ClusterView) -> Sequence[int]:
@@ -259,6 +268,7 @@ def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:
     """Read the slots. The properties only compare tids, so these are relative ones, which recur in the caches."""
     members: list[tuple[int, int, int] | None] = []
     first_tid = None
+    marked = marked_slots(on.semantics, cluster)
     for slot in range(cluster.nchains):
         item = cluster.array[slot]
         chain = item.chain
@@ -269,7 +279,7 @@ def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:
         if first_tid is None:
             first_tid = tid
         pfs_type = PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[slot]
-        members.append((pfs_type, tid - first_tid, chain.error))
+        members.append((pfs_type, tid - first_tid, chain.error or (Error.INCOMPLETE if slot in marked else 0)))
     return tuple(members)
 
 

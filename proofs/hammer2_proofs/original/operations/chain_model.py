@@ -36,6 +36,15 @@ NEW_DIRECTORY: Final = 0x80
 WRITTEN_BY_OTHERS: Final = 0x060
 """The offset of the byte that other clients modify."""
 
+UNFILLED: Final = 0xDC
+"""Every byte of a block that was allocated, and never filled."""
+
+AFTER_A_FAILED_WRITE: Final = {
+    "load after a write error": ("read error", "the unfilled block", "the earlier data"),
+    "parent after a write error": ("as on its disk", "as after a failed modify"),
+    "size after a write error": ("the old one", "the new one"),
+}
+"""A failed modify keeps MODIFIED and its new storage, and no check code protects modified data."""
 QUESTIONS: Final[dict[str, tuple[str, ...]]] = {
     "load": ("good", "read error", "wrong check code"),
     "wait for a lock": (
@@ -57,6 +66,7 @@ QUESTIONS: Final[dict[str, tuple[str, ...]]] = {
     "flush": ("done", "not done"),
     "inode_create": ("done", "no space"),
     "getblk": ("data", "read error", "data, later", "read error, later"),
+    **AFTER_A_FAILED_WRITE,
 }
 """The nondeterministic choices and their permitted answers. The first answer is the fault-free one."""
 
@@ -172,7 +182,7 @@ class Model:
         self.flushed: dict[Chain, bytes] = {}
         """The on-disk data of flushed chains."""
         self.unwritten: set[Chain] = set()
-        """The chains whose write has failed. Their old data is no longer theirs, so no lock reads it again."""
+        """The chains whose write has failed. The next lock may read their new storage, whatever that holds."""
         self.last_node = 0
         """The node of the chain that was used last, on which a question therefore arises."""
         self.running_node: int | None = None
@@ -317,7 +327,10 @@ class Model:
         self.require(self.may_be_written(chain), "only members that may be written are written", chain)
 
     def _load(self, chain: Chain) -> None:
-        if chain.data is not None or chain in self.unwritten:
+        if chain.data is not None:
+            return
+        if chain in self.unwritten:
+            self._load_unwritten(chain)
             return
         if chain is self.node_of(chain).root and self.node_of(chain).spec.root_error:
             return
@@ -331,6 +344,16 @@ class Model:
             case _:
                 chain.data = self._contents(chain)
                 chain.error = Error.CHECK
+
+    def _load_unwritten(self, chain: Chain) -> None:
+        """A good read clears the error. The storage may also be that of the earlier data, as with NOREALLOC."""
+        answer = self.choose("load after a write error")
+        if answer != "read error":
+            self.unwritten.remove(chain)
+            chain.data = self._contents(chain)
+            chain.error = Error.NONE
+            if answer == "the unfilled block":
+                chain.data = bytearray([UNFILLED] * len(chain.data))
 
     def _contents(self, chain: Chain) -> bytearray:
         """Return a chain's data, or zeros if it was never written."""
@@ -608,6 +631,9 @@ class Model:
             return
         if answer == "write error on the parent" and parent is not None:
             parent.error, parent.data = Error.IO, None
+            if self.choose("parent after a write error") == "as after a failed modify":
+                parent.flags |= ChainFlag.MODIFIED
+                self.unwritten.add(parent)
         chain.parent = None
         chain.flags |= ChainFlag.DELETED | (ChainFlag.DESTROY if flags & Delete.PERMANENT else 0)
 
@@ -629,6 +655,8 @@ class Model:
         self.require(chain.parent is parent, "a chain is resized under its own parent", chain)
         self._held(parent)
         await self.modify(chain, flags)
+        if chain.error and self.choose("size after a write error") == "the new one":
+            chain.bytes = 2**nradix
         if chain.data is not None:
             chain.bytes = 2**nradix
             chain.data = (chain.data + bytearray(chain.bytes))[: max(INODE_BYTES, chain.bytes)]

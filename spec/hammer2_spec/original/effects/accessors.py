@@ -3,23 +3,31 @@
 from dataclasses import replace
 from typing import Any
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, focus_of, members_of
+from hammer2_spec.original.cluster_rules import (
+    ChainView,
+    ClusterView,
+    RunnerView,
+    chains_of,
+    focus_of,
+    members_of,
+    sound_members,
+)
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.quorum_rules import writable_slots
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag
 
 
-def _counts(chain: ChainView, semantics: Semantics) -> bool:
-    """With isolated_errors, a member that has an error is neither consulted nor changed."""
-    return not semantics.isolated_errors or chain.error == 0
+def _counted(cluster: ClusterView, semantics: Semantics) -> list[ChainView]:
+    """With isolated_errors, a member that has an error or a mark is neither consulted nor changed."""
+    return list(sound_members(semantics, cluster).values()) if semantics.isolated_errors else chains_of(cluster)
 
 
 def the_result_is_1_if_a_member_has_another_size(
     cluster: ClusterView, bytes: int, semantics: Semantics, result: int
 ) -> bool:
     """Otherwise it is 0. Sizes are compared as 32-bit numbers."""
-    differs = any(_counts(chain, semantics) and (chain.bytes - bytes) % 2**32 != 0 for chain in chains_of(cluster))
+    differs = any((chain.bytes - bytes) % 2**32 != 0 for chain in _counted(cluster, semantics))
     return result == (1 if differs else 0)
 
 
@@ -44,7 +52,7 @@ def the_result_is_a_copy_of_the_focused_blockref_without_its_offset(cluster: Clu
 
 def the_result_is_the_unlinked_flag_of_any_member(cluster: ClusterView, semantics: Semantics, result: int) -> bool:
     """It is 0 if no member has the flag."""
-    is_unlinked = any(_counts(chain, semantics) and chain.flags & ChainFlag.UNLINKED for chain in chains_of(cluster))
+    is_unlinked = any(chain.flags & ChainFlag.UNLINKED for chain in _counted(cluster, semantics))
     return result == (ChainFlag.UNLINKED if is_unlinked else 0)
 
 
@@ -56,13 +64,15 @@ def chain_flags(cluster: ClusterView | None) -> list[int]:
 def each_member_gains_exactly_these_flags(cluster: ClusterView, flags: int, semantics: Semantics, OLD: Old) -> bool:
     """A member that does not count keeps its flags."""
     members = zip(chains_of(cluster), OLD.flags, strict=True)
-    return all(chain.flags == (old | flags if _counts(chain, semantics) else old) for chain, old in members)
+    counted = _counted(cluster, semantics)
+    return all(chain.flags == (old | flags if chain in counted else old) for chain, old in members)
 
 
 def each_member_loses_exactly_these_flags(cluster: ClusterView, flags: int, semantics: Semantics, OLD: Old) -> bool:
     """A member that does not count keeps its flags."""
     members = zip(chains_of(cluster), OLD.flags, strict=True)
-    return all(chain.flags == (old & ~flags if _counts(chain, semantics) else old) for chain, old in members)
+    counted = _counted(cluster, semantics)
+    return all(chain.flags == (old & ~flags if chain in counted else old) for chain, old in members)
 
 
 def each_member_is_marked_for_the_flush(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:

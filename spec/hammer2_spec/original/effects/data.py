@@ -11,7 +11,7 @@ from hammer2_spec.original.quorum_rules import (
     type_in,
     validated_slots,
 )
-from hammer2_spec.vocabulary import ChainFlag, ClusterFlag
+from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
 
 
 class LoadingView(ClusterView, Protocol):
@@ -50,8 +50,9 @@ def sources(on: RunnerView, cluster: ClusterView) -> dict[ChainView, bool]:
     Until a flush, a slave has the tid of a written master. So if a trusted member is MODIFIED, only such members count.
     If the focus decides alone, only members at its tid do, and only those that decide alone and may be read.
 
-    The flag does not show that a member has missed one write and taken the next. The failure handling must prevent
-    that (finding P09).
+    With no_soft_fallback, a cluster that has soft masters and no focus reads only those.
+
+    The flag does not show that a member has missed one write and taken the next. Only a mark does (finding F47).
     """
     members = members_of(cluster)
     slots = validated_slots(on, cluster)
@@ -60,6 +61,10 @@ def sources(on: RunnerView, cluster: ClusterView) -> dict[ChainView, bool]:
     if focus is not None and (alone or cluster.flags & ClusterFlag.RDSOFT):
         readable = readable_slots(on, cluster)
         slots = [slot for slot in slots_at_the_tid_of(on, cluster, focus) if slot in alone and slot in readable]
+    if focus is None and on.semantics.no_soft_fallback:
+        held = [slot for slot, item in enumerate(cluster.array) if item.chain is not None or item.owes]
+        soft_masters = [slot for slot in held if type_in(cluster, slot) == PfsType.SOFT_MASTER]
+        slots = [slot for slot in slots if slot in soft_masters or not soft_masters]
     trusted = [members[slot] for slot in slots]
     written = [chain for chain in trusted if chain.flags & ChainFlag.MODIFIED]
     return {chain: chain.data is not None or chain.flags & ChainFlag.INITIAL != 0 for chain in written or trusted}

@@ -41,6 +41,13 @@ def _focus_slot(cluster: ClusterView) -> int | None:
     return None
 
 
+def deciding_focus(on: RunnerView, cluster: ClusterView) -> int | None:
+    """Return the slot of the focus with which a search or ``parent`` begins. They first vote if any node is marked."""
+    if rules.marked_slots(on.semantics, cluster) and not cluster.error:
+        return quorum_rules.specified_verdict(on, cluster, _focus_slot(cluster)).focus
+    return _focus_slot(cluster)
+
+
 def _shared(flags: int) -> int:
     return Resolve.SHARED if flags & Lookup.SHARED else 0
 
@@ -86,8 +93,17 @@ def each_member_is_loaded_and_locked_in_the_requested_mode(flags: int, result: C
 
 
 def asked_slots(readable: Collection[int], scanning: Collection[int] | None) -> list[int]:
-    """Return the readable slots of a parent that a search asks. A scan goes on only where it holds an element."""
+    """Return the readable slots of a parent that a search asks. scanning: the result of ``scanning_slots``."""
     return [slot for slot in readable if scanning is None or slot in scanning]
+
+
+def scanning_slots(
+    on: RunnerView, parents: Mapping[int, ChainView], elements: Mapping[int, ChainView], key_end: int
+) -> Collection[int] | None:
+    """Return the slots to which ``next`` is limited, or None. With rejoined_scans, all may search the rest of a range."""
+    is_embedded = any(parents.get(slot) is chain for slot, chain in elements.items())
+    has_a_rest = any(chain.bref.key + 2**chain.bref.keybits <= key_end for chain in elements.values())
+    return None if on.semantics.rejoined_scans and has_a_rest and not is_embedded else list(elements)
 
 
 def _searches(cparent: ClusterView, old: Old) -> dict[int, Call]:
@@ -158,21 +174,27 @@ def a_search_fails_exactly_without_an_agreed_answer(on: RunnerView, cparent: Clu
     before = OLD.entry.before[cparent]
     if members_of(cparent).keys() == before.members.keys() and _focus_slot(cparent) == before.focus_slot:
         return cparent.error == 0
-    return is_resolved(on, cparent, before.focus_slot)
+    return is_resolved(on, cparent, OLD.focus_slot)
 
 
 def exactly_the_readable_members_that_agree_stay(
-    on: RunnerView, cparent: ClusterView, result: Found, OLD: Old, cluster: ClusterView | None = None
+    on: RunnerView, cparent: ClusterView, key_end: int, result: Found, OLD: Old, cluster: ClusterView | None = None
 ) -> bool:
-    """Only readable members are asked, in a scan only those with its element. The outvoted leave both clusters."""
+    """Only readable members are asked. The outvoted leave both clusters, and with kept_unreadable no other leaves."""
     if cparent.error:
         return True
     element, _ = result
     searches = _searches(cparent, OLD)
     agreed = _agreed(on, cparent, searches).keys()
-    scanning = None if cluster is None else OLD.entry.before[cluster].members
+    parents = OLD.entry.before[cparent].members
+    scanning = None if cluster is None else scanning_slots(on, parents, OLD.entry.before[cluster].members, key_end)
     asked = set(asked_slots(readable_slots(on, cparent), scanning))
     staying = searches.keys() & members_of(cparent).keys()
+    if on.semantics.kept_unreadable:
+        answered = {slot for slot, call in searches.items() if not call.has_failed}
+        if not parents.keys() - answered <= members_of(cparent).keys():
+            return False
+        staying &= answered
     return staying == agreed == asked and (element is None or members_of(element).keys() == agreed)
 
 
@@ -193,7 +215,7 @@ def the_element_is_resolved_and_follows_the_focus_of_the_parent(
     if element is None:
         return True
     # An ascent resolves the parent before the vote, and the loss of a member does so afterwards.
-    focus_slots = OLD.entry.before[cparent].focus_slot, _focus_slot(cparent)
+    focus_slots = OLD.focus_slot, _focus_slot(cparent)
     return has_its_ddflag(element) and any(is_resolved(on, element, slot) for slot in focus_slots)
 
 
@@ -218,6 +240,11 @@ def the_cluster_is_reused_or_released(cluster: ClusterView, result: Found, OLD: 
 
 
 # ---- parent
+
+
+def the_child_is_resolved_and_keeps_its_focus(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
+    """The focus moves only if another member is now better."""
+    return is_resolved(on, cluster, OLD.focus_slot)
 
 
 def the_focus_of_the_parent_is_none_or_a_member(result: ClusterView) -> bool:
@@ -260,9 +287,9 @@ def _directory_of(above: ChainView) -> Hashable:
     return None if above.bref.flags & BrefFlag.PFSROOT else element_of(above)  # a root's key differs between nodes
 
 
-def votes_on_the_directory(members: Mapping[int, ChainView]) -> dict[int, Hashable]:
-    """Return the directory of each member that has a readable parent."""
-    parents = {slot: chain.parent for slot, chain in members.items()}
+def votes_on_the_directory(members: Mapping[int, ChainView], marked: Collection[int] = ()) -> dict[int, Hashable]:
+    """Return the directory of each unmarked member that has a readable parent."""
+    parents = {slot: chain.parent for slot, chain in members.items() if slot not in marked}
     return {slot: _directory_of(above) for slot, above in parents.items() if above is not None and not above.error}
 
 
@@ -270,15 +297,15 @@ def the_parent_is_the_agreed_directory(on: RunnerView, cluster: ClusterView, res
     """Members in another directory leave both clusters. Without agreement, the parent has an error and no access."""
     before = OLD.entry.before[cluster]
     parents = {slot: chain.parent for slot, chain in before.members.items() if chain.parent is not None}
-    votes = votes_on_the_directory(before.members)
-    winners = winning_slots(on, cluster, before.focus_slot, votes)
+    votes = votes_on_the_directory(before.members, rules.marked_slots(on.semantics, cluster))
+    winners = winning_slots(on, cluster, OLD.focus_slot, votes)
     if not winners:
         return result.error != 0 and rules.an_error_grants_no_access(result)
     outvoted = votes.keys() - winners
     return (
         members_of(result).keys() == parents.keys() - outvoted
         and members_of(cluster).keys() == before.members.keys() - outvoted
-        and is_resolved(on, result, before.focus_slot)
+        and is_resolved(on, result, OLD.focus_slot)
     )
 
 

@@ -6,7 +6,12 @@ from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, can_be_written, chains_of, is_locked
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived
-from hammer2_spec.original.effects.writing import granted_access, have_taken, writable_members
+from hammer2_spec.original.effects.writing import (
+    granted_access,
+    have_taken,
+    success_marks_every_node_that_lacks_the_write,
+    writable_members,
+)
 from hammer2_spec.vocabulary import Delete
 
 Created = tuple[int | None, ClusterView | None]
@@ -50,6 +55,12 @@ def only_accepted_members_are_written(result: Created, OLD: Old) -> bool:
     """No chain is created or attached in a slot that either cluster rejects."""
     _, cluster = result
     return cluster is None or quorum_rules.only_accepted_members_are_written(cluster, OLD)
+
+
+def success_marks_every_node_without_the_element(on: RunnerView, result: Created) -> bool:
+    """The rule of the marks holds as for any other write."""
+    element = _element(result)
+    return element is None or success_marks_every_node_that_lacks_the_write(on, element, 0)
 
 
 def success_gives_a_writable_element(result: Created) -> bool:

@@ -10,7 +10,7 @@ from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerVi
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.quorum_rules import is_resolved, writable_slots
 from hammer2_spec.original.semantics import SEED
-from hammer2_spec.vocabulary import CLUSTER_WROK, Error
+from hammer2_spec.vocabulary import CLUSTER_WROK, Error, PfsType
 
 
 def writable_members(on: RunnerView, cluster: ClusterView, cparent: ClusterView | None = None) -> dict[int, ChainView]:
@@ -74,6 +74,19 @@ def the_parent_is_resolved_and_keeps_its_focus(on: RunnerView, cparent: ClusterV
 def success_leaves_write_access(cluster: ClusterView, result: int) -> bool:
     """The caller may go on writing."""
     return result != 0 or can_be_written(cluster)
+
+
+def success_marks_every_node_that_lacks_the_write(on: RunnerView, cluster: ClusterView, result: int) -> bool:
+    """Where a master is written, each master and slave is written, late or marked. The same goes for soft members."""
+    if result != 0 or cluster.pmp is None:
+        return True
+    written = writable_slots(on, cluster)
+    for roles in (PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
+        nodes = {slot for slot, role in enumerate(cluster.pmp.pfs_types) if role in roles}
+        lacking = [slot for slot in nodes.difference(written, cluster.pmp.behind) if not cluster.array[slot].owes]
+        if lacking and nodes.intersection(written):
+            return False
+    return True
 
 
 def the_result_is_0_without_repairs(on: RunnerView, result: int) -> bool:
