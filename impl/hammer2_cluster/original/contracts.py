@@ -71,7 +71,7 @@ def _met_by_runner(
     return frozenset(met).difference(waived)
 
 
-RUNNERS_SCOPE: Final = Scope(IDEAL, _met_by)
+RUNNERS_SCOPE: Final = Scope(Semantics._fields + SEQUENTIAL, _met_by)
 
 
 def operation(function: Function) -> Function:

@@ -100,7 +100,7 @@ def asked_slots(readable: Collection[int], scanning: Collection[int] | None) -> 
 def scanning_slots(
     on: RunnerView, parents: Mapping[int, ChainView], elements: Mapping[int, ChainView], key_end: int
 ) -> Collection[int] | None:
-    """Return the slots to which ``next`` is limited, or None. With rejoined_scans, all may search the rest of a range."""
+    """Return the slots to which ``next`` is limited, or None. With rejoined_scans, all search any further keys."""
     is_embedded = any(parents.get(slot) is chain for slot, chain in elements.items())
     has_a_rest = any(chain.bref.key + 2**chain.bref.keybits <= key_end for chain in elements.values())
     return None if on.semantics.rejoined_scans and has_a_rest and not is_embedded else list(elements)
