@@ -16,11 +16,11 @@ from collections import defaultdict
 
 import click
 
-from hammer2_proofs.original.operations import extras
+from hammer2_proofs.original.operations import extras, sequences
 from hammer2_proofs.original.operations.programs import ATTACHING, PROGRAMS, UNDER_A_PARENT, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, cases, search
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED_3
 
 MAX_BAD = 2
 SHARE = 4
@@ -130,9 +130,18 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
     """Run all cases, until a rule is violated. Return 0 if none is and every possible answer was given, else 1."""
     began = time.process_time()
     complete, bounded = Coverage(), Coverage()
+    across = Coverage()
+    for bounds in sequences.QUICK if quick else sequences.FULL:
+        for counterexample in search(bounds.cases(), REPAIRED_3, bounds.most_bad, across):
+            print(counterexample)
+            return 1
+        steps = (
+            f"{counted(len(bounds.cases()), 'sequence')} of {counted(bounds.length, 'step')} and a read of everything"
+        )
+        print(f"{steps}, with up to {bounds.most_bad} bad answers in a run", flush=True)
     by_limit = limits(most_bad, share, quick=quick)
     for limit in sorted(by_limit, key=lambda limit: -1 if limit is None else limit):
-        for counterexample in search(by_limit[limit], REPAIRED_2, limit, complete if limit is None else bounded):
+        for counterexample in search(by_limit[limit], REPAIRED_3, limit, complete if limit is None else bounded):
             print(counterexample)
             return 1
         answers = "every combination of answers" if limit is None else f"up to {limit} bad answers in a run"
@@ -144,10 +153,10 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
     for question, answer in sorted(never):
         print(f"never answered: {question}: {answer}")
     print(
-        f"operations, repaired-2: {len(PROGRAMS)} programs on {len(WORLDS)} clusters, 0 violations in "
+        f"operations, repaired-3: {len(PROGRAMS)} programs on {len(WORLDS)} clusters, 0 violations in "
         f"{complete.runs:,} runs that exhaust small clusters, and {bounded.runs:,} with up to "
         f"{counted(most_bad, 'injected fault')}, the last in one of {counted(share, 'case')}; "
-        f"{time.process_time() - began:.0f} CPU-seconds"
+        f"{across.runs:,} runs of sequences; {time.process_time() - began:.0f} CPU-seconds"
     )
     return 1 if never else 0
 

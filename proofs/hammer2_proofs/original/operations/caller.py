@@ -12,10 +12,10 @@ from hammer2_cluster.original.objects import Chain, Cluster, Iocb, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_cluster.runners.loading import load_first
-from hammer2_proofs.original.operations.chain_model import Chooser, NodeSpec
+from hammer2_proofs.original.operations.chain_model import EDITED, Chooser, NodeSpec
 from hammer2_proofs.original.operations.client import KEYBITS
 from hammer2_proofs.original.operations.judge import Judge, is_cluster
-from hammer2_proofs.original.operations.reading import EDITED, SCAN_LIMIT
+from hammer2_proofs.original.operations.reading import SCAN_LIMIT
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, ChainFlag, Delete, Insert, Lookup, OpFlag, Resolve
@@ -199,6 +199,7 @@ class Caller(Judge):
             self.await_callback(delivered)
             self.demand(len(delivered) == 1, "The callback is made once", f"{len(delivered)} times")
             iocb = delivered.pop()
+            self.history.loaded(iocb)
             if iocb.chain is None:
                 return FAILED
             content: Any = iocb.chain.data or iocb.dio

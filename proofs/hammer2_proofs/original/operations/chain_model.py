@@ -36,6 +36,8 @@ NEW_DIRECTORY: Final = 0x80
 WRITTEN_BY_OTHERS: Final = 0x060
 """The offset of the byte that other clients modify."""
 
+EDITED: Final = 0x040
+"""The offset of the byte that the programs change."""
 UNFILLED: Final = 0xDC
 """Every byte of a block that was allocated, and never filled."""
 
@@ -69,6 +71,10 @@ QUESTIONS: Final[dict[str, tuple[str, ...]]] = {
     **AFTER_A_FAILED_WRITE,
 }
 """The nondeterministic choices and their permitted answers. The first answer is the fault-free one."""
+
+
+Answered = tuple[int, str, str]
+"""A node, a question and its answer."""
 
 
 class Chooser(Protocol):
@@ -163,6 +169,11 @@ class Model:
         self.misuses: list[str] = []
         self.given: Counter[tuple[str, str]] = Counter()
         """How often each question got each answer."""
+        self.answered: list[Answered] = []
+        self.has_new_faults = True
+        """If not, the chooser is asked only for the consequences of earlier faults."""
+        self.removed_by_others: set[Chain] = set()
+        """The chains that other clients have deleted, or moved to another directory."""
         self.chains: list[Chain] = []
         self.pending: list[Iocb] = []
         """Reads that are answered later."""
@@ -241,7 +252,9 @@ class Model:
 
     def choose(self, question: str, most: int | None = None) -> str:
         """Ask the chooser for one of the first ``most`` answers, and count it."""
-        answer = self.chooser.choose(question, QUESTIONS[question][:most])
+        is_open = self.has_new_faults or question in AFTER_A_FAILED_WRITE
+        answer = self.chooser.choose(question, QUESTIONS[question][: most if is_open else 1])
+        self.answered.append((self.last_node, question, answer))
         self.given[question, answer] += 1
         return answer
 
@@ -450,7 +463,9 @@ class Model:
             case "moved to another directory":
                 self.moves += 1
                 chain.parent = self.node_of(chain).elsewhere
+                self.removed_by_others.add(chain)
             case "deleted":
+                self.removed_by_others.add(chain)
                 chain.parent = None
                 chain.flags |= ChainFlag.DELETED
             case _:

@@ -4,13 +4,14 @@
 write. Between operations, each chain's references and locks must equal the sum over the clusters that hold it, so a
 leak is reported at the operation that causes it. The expected verdicts, trusted members and winners of a vote come from
 the functions in ``spec/`` that the contracts use. The judge applies them to the model's trees, and under any semantics.
+The rule across calls, in ``history``, shares nothing with them.
 
 The *deciding* members are those whose answer settles an operation: a quorum of masters, or one member of a type in
 ``DECIDING_ALONE``. A *bad answer* is a fault or another unusual result that the model's chain layer gives.
 """
 
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from inspect import signature
 from textwrap import indent
 from typing import Any, Final, NamedTuple, Protocol, TypeGuard
@@ -27,18 +28,33 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.operations._released_methods import ReleasedMethods
 from hammer2_proofs.original.operations.chain_model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
 from hammer2_proofs.original.operations.frame_rules import Frame
+from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE, History
+from hammer2_proofs.original.operations.mark_rules import MarkRules
 from hammer2_proofs.support.broken_rule import first_frames
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision.configuration import Verdict
 from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.effects.lookups import asked_slots, element_of, winning_slots
+from hammer2_spec.original.effects.lookups import asked_slots, deciding_focus, element_of, winning_slots
 from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.original.quorum_rules import DECIDING_ALONE
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, VERSION_2_REPAIRS, Semantics
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, VERSION_2_REPAIRS, VERSION_3_REPAIRS, Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType
 
 CONTRACTS: Final = "Every contract is kept"
+_VOTING: Final = (
+    "lookup",
+    "next",
+    "parent",
+    "modify",
+    "modify_ip",
+    "modsync",
+    "resize",
+    "create",
+    "rename",
+    "delete",
+    "snapshot",
+)
 
 
 class Violation(AssertionError):
@@ -143,7 +159,13 @@ class Judge(ReleasedMethods):
             nmasters = self.model.nmasters = max(nmasters, sum(spec.type == PfsType.MASTER for spec in specs))
         self.nmasters = nmasters
         self.on: Runner = LoggingRunner(CallLog(self.model), semantics, self.model.notes)
-        self.ideal: Final = _Ideal(REPAIRED_2 if self.checks_version_2 else REPAIRED)
+        across_calls = {name: getattr(semantics, name) for name in VERSION_3_REPAIRS}
+        self.ideal: Final = _Ideal((REPAIRED_2 if self.checks_version_2 else REPAIRED)._replace(**across_calls))
+        self.checks_across_calls: Final = self.checks_version_2 and semantics == self.ideal.semantics
+        """Without a repair of repaired-2, a rule of a single call fails, and that names the defect better."""
+        self.history: Final = History(self.model, partial(self.demand, False, READS_THE_LAST_WRITE))
+        self.mark_rules: Final = MarkRules(self.model) if self.checks_across_calls and semantics.marked_nodes else None
+        self._roles: Final = self._roles_in_the_pfs()
         self.observer: Observer = NullObserver()
         self.doing = "nothing"
         self._broken = False
@@ -163,7 +185,13 @@ class Judge(ReleasedMethods):
         for i, node in enumerate(nodes):
             cluster.array[i].chain = node.root
             node.root.refs += 1
+        if self.checks_across_calls:
+            self.history.mount(cluster, nodes)
         return cluster
+
+    def _roles_in_the_pfs(self) -> tuple[int, ...]:
+        pfs = self.model.pfs
+        return () if pfs is None else (pfs.pfs_nmasters, *pfs.pfs_types)
 
     def miss_a_write(self) -> None:
         """Let the last node miss another client's write to the root directory."""
@@ -205,14 +233,28 @@ class Judge(ReleasedMethods):
         leaked = {*self.model.clusters} - clusters - returned
         self.demand(not leaked, "Every cluster that is made is given to the caller or given back", f"{sorted(leaked)}")
         self.judge()
+        if self.mark_rules and self.doing in _VOTING:
+            for cluster in filter(is_cluster, (*given, *results)):
+                self._check_synced_flags(cluster)
         return result
+
+    def _check_synced_flags(self, cluster: Cluster) -> None:
+        """This includes the parent of a call, and a cluster that it has refused."""
+        untrue = cluster.flags & (ClusterFlag.MSYNCED | ClusterFlag.SSYNCED) & ~self.verdict_on(cluster).flags
+        self.demand(
+            not untrue, "MSYNCED and SSYNCED are set only if those members are in sync", f"cluster {cluster.id}"
+        )
 
     def _check_departures_are_reported(self, cluster: Cluster, before: Sequence[Chain | None]) -> None:
         """Check that every member that left the cluster was queued for resynchronization (C81)."""
         if cluster.refs == 0:
             return
-        for i, old_chain in enumerate(before):
-            if old_chain is not None and cluster.array[i].chain is None:
+        held = {i: chain for i, chain in enumerate(before) if chain is not None}
+        soft_masters = {i: chain for i, chain in held.items() if self.model.types[i] == PfsType.SOFT_MASTER}
+        if self.on.semantics.no_soft_fallback and soft_masters and not rules.has_members(cluster):
+            held = soft_masters  # the others have left with them, without a failure
+        for i, old_chain in held.items():
+            if cluster.array[i].chain is None:
                 reported = {chain.hmp for (chain,) in self.noted("left") if isinstance(chain, Chain)}
                 self.demand(
                     old_chain.hmp in reported,
@@ -221,15 +263,19 @@ class Judge(ReleasedMethods):
                 )
 
     def do(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
-        """Run one operation, and check only that it ends normally."""
+        """Run one operation, and check only that it ends normally and keeps the rules across calls."""
         self.doing = operation.__name__
         names = parameters(operation)
         if names[0] == "on":
             args = (self.on, *args)
         self.model.notes.clear()
-        self.observer.begins(
-            self.doing, {name: arg for name, arg in zip(names, args, strict=False) if name != "semantics"}
-        )
+        arguments = {name: arg for name, arg in zip(names, args, strict=False) if name != "semantics"}
+        self.history.begins(self.doing, arguments)
+        mark_rules = self.mark_rules if isinstance(self.on, Sequential) else None
+        if mark_rules:
+            mark_rules.before_a_call(self.doing)
+        answered = len(self.model.answered)
+        self.observer.begins(self.doing, arguments.copy())
         try:
             result = operation(*args)
             if isinstance(result, Coroutine):
@@ -243,6 +289,10 @@ class Judge(ReleasedMethods):
         self.observer.ends(result)
         if self.model.misuses:
             raise Violation("The chain layer's preconditions are met", self.doing, self.model.misuses[0])
+        self.demand(self._roles_in_the_pfs() == self._roles, "No operation changes the roles or the number of masters")
+        self.history.ends(self.doing, arguments, result)
+        for rule, detail in mark_rules.of_a_call(self.doing, self.model.answered[answered:]) if mark_rules else ():
+            self.demand(False, rule, detail)
         return result
 
     def _failed(self, rule: str, end: Exception) -> Violation:
@@ -358,7 +408,7 @@ class Judge(ReleasedMethods):
         """Return whether the deciding members agree on the first element of a range, and that element."""
         firsts = self.first_elements(cluster, beg, end, scanning)
         votes = {i: element_of(first) for i, first in firsts.items()}
-        winners = winning_slots(self.ideal, cluster, cluster.slot_of(cluster.focus), votes)
+        winners = winning_slots(self.ideal, cluster, deciding_focus(self.ideal, cluster), votes)
         return bool(winners), firsts[winners[0]] if winners else None
 
     def first_of(self, node: Node, parent: Chain, beg: int, end: int) -> Chain | None:

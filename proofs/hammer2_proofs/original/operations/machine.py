@@ -22,7 +22,7 @@ from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.support.machines import Simplifications, StaleStepError
 from hammer2_proofs.support.shrinking import smaller_numbers
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED_3
 from hammer2_spec.vocabulary import KEY_MAX, Lookup, Resolve
 
 Method = TypeVar("Method", bound=Callable[..., None])
@@ -76,7 +76,7 @@ class OperationsMachine(RuleBasedStateMachine):
             raise StaleStepError(f"there is no world {world!r}")
         self._world = WORLDS[world]
         self.answers = NamedAnswers(seed, bad, lambda: self.client.model.last_node)
-        self.client = Client(self._world.specs, self._world.nmasters, REPAIRED_2, self.answers)
+        self.client = Client(self._world.specs, self._world.nmasters, REPAIRED_3, self.answers)
         self.client.observer = self.observer
         self.top = self.client.top()
         self.older = self.client.top(max(1, len(self._world.specs) - 1))

@@ -18,10 +18,17 @@ from typing import NamedTuple
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
+from hammer2_proofs.original.operations.chain_model import EDITED
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects.data import sources
-from hammer2_spec.original.effects.lookups import element_of, votes_on_the_directory, winning_slots
+from hammer2_spec.original.effects.lookups import (
+    deciding_focus,
+    element_of,
+    scanning_slots,
+    votes_on_the_directory,
+    winning_slots,
+)
 from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
@@ -35,8 +42,6 @@ from hammer2_spec.vocabulary import (
     Resolve,
 )
 
-EDITED = 0x040
-"""The offset of the byte that clients change."""
 _OP_FLAGS_OFFSET = 0x051
 _DIRECTDATA = 0x01
 """The bit of an inode's op_flags that says that the file's data is embedded in the inode."""
@@ -209,7 +214,7 @@ class Reader(Judge):
         """Record the state before a search."""
         firsts = self.first_elements(parent, beg, end, scanning)
         return Before(
-            follows=parent.slot_of(parent.focus),
+            follows=deciding_focus(self.ideal, parent),
             members=tuple(item.chain for item in parent.array),
             unread=frozenset(i for i, chain in parent.members() if chain.error),
             there={i: element_of(first) for i, first in firsts.items()},
@@ -231,14 +236,22 @@ class Reader(Judge):
             first_elements[i] = element_of(first)
         return None if first_elements == before.there else before._replace(there=first_elements)
 
+    def _abstaining(self, parent: Cluster) -> set[int]:
+        """Return the members that stay in a parent although they cannot be read."""
+        return {i for i, chain in parent.members() if chain.error and self.on.semantics.kept_unreadable}
+
     def _check_departures(self, parent: Cluster, found: Cluster | None, before: Before) -> None:
         """Check that exactly the outvoted members left the parent, and that the others are in the result."""
         if parent.error:
             return
         focus_slot = before.follows
         first_elements = before.there
+        abstaining = self._abstaining(parent)
         self.demand(
-            focus_slot is None or parent.array[focus_slot].chain is None or parent.slot_of(parent.focus) == focus_slot,
+            focus_slot is None
+            or focus_slot in abstaining
+            or parent.array[focus_slot].chain is None
+            or parent.slot_of(parent.focus) == focus_slot,
             "The parent's focus stays where it is while that member stays",
         )
         found_elements = [None] if found is None else [element_of(chain) for _, chain in found.members()]
@@ -249,7 +262,7 @@ class Reader(Judge):
                 is_tried_again = i in before.unread and self.noted("lock")
                 stays = new_chain is not None or is_tried_again
                 self.demand(stays, "An unreadable member is not asked, and stays", f"member {i}")
-            if new_chain is not None and i in first_elements:
+            if new_chain is not None and i in first_elements and i not in abstaining:
                 is_in_result = found is not None and found.array[i].chain is not None
                 self.demand(
                     is_in_result or first_elements[i] in found_elements,
@@ -298,7 +311,8 @@ class Reader(Judge):
             for old_chain, item in zip(before.members, parent.array, strict=True)
             if old_chain is not None
         ]
-        if parent.error or all(stayed):
+        has_the_same_errors = not self.on.semantics.kept_unreadable or self._abstaining(parent) == before.unread
+        if parent.error or (all(stayed) and has_the_same_errors):
             return agreed
         return self.first_of_quorum(parent, beg, end, before.scanning)
 
@@ -356,7 +370,7 @@ class Reader(Judge):
         focus = cluster.focus or next((chain for _, chain in cluster.members()), None)
         assert focus is not None  # noqa: S101 - a cluster found has members
         beg = focus.bref.key + 2**focus.bref.keybits
-        scanning = [i for i, _ in cluster.members()]
+        scanning = scanning_slots(self.ideal, dict(parent.members()), dict(cluster.members()), end)
         agreed = self.first_of_quorum(parent, beg, end, scanning)
         before = self._before(parent, beg, end, scanning)
         if any(self.inode_of(chain) is focus for _, chain in parent.members()):
@@ -419,12 +433,12 @@ class Reader(Judge):
             for child in self.model.nodes[i].elements(self.inode_of(deref(parent.array[i].chain))):
                 if beg <= child.bref.key <= end:
                     votes[child.bref.key][i] = element_of(child)
-        focus_slot = parent.slot_of(parent.focus)
+        focus_slot = deciding_focus(self.ideal, parent)
         return [key for key in sorted(votes) if winning_slots(self.ideal, parent, focus_slot, votes[key])]
 
     def parent(self, cluster: Cluster) -> Cluster:
         """Check parent."""
-        focus_slot = cluster.slot_of(cluster.focus)
+        focus_slot = deciding_focus(self.ideal, cluster)
         before = dict(cluster.members())
         above: Cluster = self.perform(lookups.parent, cluster)
         open_to_others = {child for _, *held in self.noted("waits") for child in held}
@@ -449,7 +463,7 @@ class Reader(Judge):
         self, before: Mapping[int, Chain], cluster: Cluster, above: Cluster, follows: int | None
     ) -> bool:
         """Check that the parent's members are all one directory. Return False if it rightly reports no agreement."""
-        answers = votes_on_the_directory(before)
+        answers = votes_on_the_directory(before, rules.marked_slots(self.on.semantics, cluster))
         agreed = winning_slots(self.ideal, cluster, follows, answers)
         if not agreed:
             if self.verdict_on(above).error:
@@ -483,6 +497,7 @@ class Reader(Judge):
         self.judge()
         self.demand(len(delivered) == 1, "The callback is made once", f"{len(delivered)} times")
         iocb = delivered[0]
+        self.history.loaded(iocb)
         reads = self.noted("read")
         chain = iocb.chain
         self.demand(self.noted("count a read") == reads, "Every read is counted")
@@ -507,7 +522,9 @@ class Reader(Judge):
     def look(self, cluster: Cluster) -> None:
         """Check the accessors on a locked cluster."""
         focus = cluster.focus
-        chains = [chain for _, chain in cluster.members() if not (self.checks_version_2 and chain.error)]
+        chains = rules.chains_of(cluster)
+        if self.checks_version_2:
+            chains = [*rules.sound_members(self.on.semantics, cluster).values()]
         perform = self.perform
         demand = self.demand
         demand(focus is not None, "A locked cluster without an error has a focus")

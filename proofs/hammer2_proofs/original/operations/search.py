@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from importlib import import_module
 from typing import NamedTuple, cast
 
-from hammer2_proofs.original.operations.chain_model import QUESTIONS, NodeSpec
+from hammer2_proofs.original.operations.chain_model import QUESTIONS, Chooser, NodeSpec
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.support.broken_rule import note_crash
 from hammer2_spec.original.semantics import Semantics
@@ -101,13 +101,17 @@ class Case:
     late: int | None = None
     """A released field: the node that is late in every call. ``lateness`` has the search for late nodes."""
 
+    def client(self, semantics: Semantics, chooser: Chooser) -> Client:
+        """Return a new client in the case's world."""
+        return Client(self.world.specs, self.world.nmasters, semantics, chooser)
+
     def run(self, semantics: Semantics, picks: Sequence[int] = ()) -> tuple[Client, Script, Violation | None]:
         """Run one script. Return the client, the script with its questions, and the violation, if any."""
         script = Script(picks)
         if self.late is not None:
             released = import_module("hammer2_proofs.original.operations._released")
             return cast("tuple[Client, Script, Violation | None]", released.run_late(self, semantics, script))
-        client = Client(self.world.specs, self.world.nmasters, semantics, script)
+        client = self.client(semantics, script)
         try:
             self.program(client)
         except Violation as violation:

@@ -80,7 +80,7 @@ def search_size(size: Size, programs: Mapping[str, Program], *, deep: bool, keep
         if violation := result.violation:
             text = report(size, result, deep=deep)
             if not keep_going:
-                raise NotPassed(f"{text}\nlate nodes, repaired-2: {violation}")
+                raise NotPassed(f"{text}\nlate nodes, repaired-3: {violation}")
             reports.setdefault((violation.rule, violation.operation), text)
     return Searched(runs, reports)
 
@@ -110,7 +110,7 @@ def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool
         return failure.status
     print("Heuristic reductions of every size:", *REDUCTIONS, sep="\n  ")
     print(
-        f"late nodes, repaired-2: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
+        f"late nodes, repaired-3: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
         f"programs: {len(programs)}, "
         f"worlds: {len({size.name for size in sizes})}; {cpu_seconds() - began:.0f} CPU-seconds"
     )

@@ -16,10 +16,11 @@ from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.objects import Cluster, Iocb
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.simulated import Event, Simulation
-from hammer2_proofs.original.operations.caller import FAILED, Call, Caller
+from hammer2_proofs.original.operations.caller import EDIT, FAILED, Call, Caller
 from hammer2_proofs.original.operations.lateness.sequential import Answer, Program
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.vocabulary import PfsType
 
 CLIENT: Final = "client"
 
@@ -193,6 +194,9 @@ class LateRun(Caller):
         if self.lost:
             self._forget_lost_memory()
         self.judge()
+        awaits_modsync = self.doing == EDIT
+        for rule, detail in self.mark_rules.of_the_nodes() if self.mark_rules and not awaits_modsync else ():
+            self.demand(False, rule, detail)
 
     def _forget_lost_memory(self) -> None:
         """A lost node's references and locks vanish, and so do the clusters that its steps have made."""
@@ -271,6 +275,10 @@ class LateRun(Caller):
         node = self._schedule.lost_node(self, nodes)
         if node is not None:
             self.lost.add(node)
+            role = self.model.types[node]
+            peers = {other for other, other_role in enumerate(self.model.types) if other_role == role}
+            if role != PfsType.MASTER and peers <= self.lost:  # resolve then gives the focus to another type (C37)
+                self.history.unmount(role)
             self.story.append(f"[node {node} disconnects]")
             self._senders[node].clear()
             self._simulation.disconnect(node)

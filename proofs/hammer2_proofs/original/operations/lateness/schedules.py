@@ -12,16 +12,15 @@ from itertools import combinations
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hammer2_proofs.original.operations.caller import EDIT, FAILED
-from hammer2_proofs.original.operations.chain_model import Node
+from hammer2_proofs.original.operations.chain_model import EDITED, Node
 from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.lateness.comparison import Comparison, SequentialRuns
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
 from hammer2_proofs.original.operations.lateness.rewinding import RewindingRun
 from hammer2_proofs.original.operations.lateness.sequential import NO_EXCEPTION, Program, Record
 from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
-from hammer2_proofs.original.operations.reading import EDITED
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED_3
 from hammer2_spec.vocabulary import PfsType
 
 Choice = TypeVar("Choice")
@@ -253,7 +252,8 @@ def _state_of(run: LateRun, node: Node) -> Hashable:
     members = [cluster.array[node.number].chain for cluster in run.held]
     slots = [node.chains.index(chain) if chain in node.chains else chain is not None for chain in members]
     foci = [cluster.focus is not None and cluster.focus.hmp == node.number for cluster in run.held]
-    return node.spec, *chains, *slots, *foci, node.number in run.faulty
+    is_marked = run.model.pfs is not None and node.number in run.model.pfs.behind
+    return node.spec, *chains, *slots, *foci, is_marked, node.number in run.faulty
 
 
 class _SkippingReplays(Comparison):
@@ -320,7 +320,7 @@ def search(size: Size, programs: Mapping[str, Program]) -> Iterator[Result]:
     episodes: set[Hashable] = set()
     for name, program in programs.items():
         try:
-            sequential = SequentialRuns(program, size.world, REPAIRED_2)
+            sequential = SequentialRuns(program, size.world, REPAIRED_3)
         except Violation as violation:
             yield Result(name, None, violation, "in its sequential run")
             continue

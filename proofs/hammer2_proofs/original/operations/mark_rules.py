@@ -1,0 +1,89 @@
+"""The rules of the marks, checked against what the model's nodes really hold.
+
+``history`` notices a missing mark only when a later read goes wrong. These rules notice it at the write.
+"""
+
+from collections.abc import Hashable, Iterator, Sequence
+from typing import Final
+
+from hammer2_cluster.original.objects import Chain
+from hammer2_proofs.original.operations.chain_model import EDITED, QUESTIONS, Answered, Model, Node
+from hammer2_spec.vocabulary import BrefType, ChainFlag, PfsType
+
+ALIKE: Final = "All unmarked nodes have taken the same writes"
+UNDAMAGED: Final = "A node whose write has failed is marked"
+ONLY_WRITES: Final = "Only a call that changes a node marks any, and no call removes a mark"
+SOUND_STAYS: Final = "A write marks no sound master that took part in it"
+
+_GROUPS: Final = ((PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE))
+_OF_DATA: Final = ("modify", "modify_ip", "modsync", "resize")
+_OF_ENTRIES: Final = ("create", "rename", "delete")
+
+
+class MarkRules:
+    """Follows the marks and the nodes of one run."""
+
+    def __init__(self, model: Model) -> None:
+        self._model: Final = model
+        self._first: Final = {chain: self._state(chain) for node in model.nodes for chain in node.chains}
+        self._marks_before = self._marks()
+        self._entries_before = self._entries()
+
+    def _marks(self) -> frozenset[int]:
+        return frozenset(() if self._model.pfs is None else self._model.pfs.behind)
+
+    def _entries(self) -> set[tuple[Chain, int]]:
+        return {(chain, chain.bref.key) for node in self._model.nodes for chain in node.elements()}
+
+    def _state(self, chain: Chain) -> tuple[int, int, int] | None:
+        """Return the key, the size and the edited byte of an attached chain."""
+        if chain.parent is None:
+            return None
+        byte = 0 if chain.flags & ChainFlag.INITIAL else (chain.data or self._model.stored(chain))[EDITED]
+        return -1 if chain is self._model.node_of(chain).root else chain.bref.key, chain.bytes, byte
+
+    def _writes_on(self, node: Node) -> set[Hashable]:
+        """Return the first and the present state of each changed element, unless another client has removed it."""
+        removed = {chain.bref.key for chain in self._model.removed_by_others}
+        return {
+            (self._first.get(chain), self._state(chain))
+            for chain in node.chains
+            if chain.bref.type != BrefType.INDIRECT and chain.pmp is self._model.pfs and chain.bref.key not in removed
+            if self._first.get(chain) != self._state(chain)
+        }
+
+    def of_the_nodes(self) -> Iterator[tuple[str, str]]:
+        """Yield each broken rule with a detail. No node may be late, and no edit may await its modsync."""
+        model, marks = self._model, self._marks()
+        damaged = {
+            chain.hmp for chain in model.unwritten if chain.pmp is model.pfs and chain.flags & ChainFlag.MODIFIED
+        }
+        for roles in _GROUPS:
+            nodes = [node for node in model.nodes if model.types[node.number] in roles and node.number not in marks]
+            writes = [self._writes_on(node) for node in nodes]
+            for node, own in zip(nodes, writes, strict=True):
+                if node.number in damaged:
+                    yield UNDAMAGED, f"node {node.number}"
+                if own != writes[0]:
+                    yield ALIKE, f"nodes {nodes[0].number} and {node.number} differ"
+
+    def before_a_call(self, operation: str) -> None:
+        """Note the state for ``of_a_call``."""
+        self._marks_before = self._marks()
+        if operation in _OF_ENTRIES:
+            self._entries_before = self._entries()
+
+    def of_a_call(self, operation: str, answers: Sequence[Answered]) -> Iterator[tuple[str, str]]:
+        """Yield the rules that a call of the sequential runner has broken. answers: those of the chain layer."""
+        added = self._marks() - self._marks_before
+        has_changed_a_node = operation in _OF_DATA
+        if added and operation in _OF_ENTRIES:
+            has_failed = any(answer.startswith("write error") for _, _, answer in answers)
+            has_changed_a_node = has_failed or self._entries() != self._entries_before
+        if self._marks_before - self._marks() or (added and not has_changed_a_node):
+            yield ONLY_WRITES, f"{sorted(self._marks_before)} became {sorted(self._marks())}"
+        faulty = {node for node, question, answer in answers if answer != QUESTIONS[question][0]}
+        for node in added.intersection(node for node, _, _ in answers) - faulty:
+            yield SOUND_STAYS, f"node {node}"
+        if operation in _OF_DATA + _OF_ENTRIES:
+            yield from self.of_the_nodes()

@@ -1,0 +1,242 @@
+"""Every short sequence of whole steps, such as "edit, replace", followed by a read of everything.
+
+A sequence goes on after any refusal. Its runs have no contracts and compute no expected votes, so only the rules of
+``history`` and ``mark_rules`` judge their results. A defect that the specification shares cannot hide from those.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import product
+from typing import Final, NamedTuple, cast
+
+from hammer2_cluster.core.enforcement import Kind
+from hammer2_cluster.original.contracts import Waiving
+from hammer2_cluster.original.objects import Cluster
+from hammer2_proofs.original.operations.caller import Caller
+from hammer2_proofs.original.operations.chain_model import EDITED, QUESTIONS, Chooser, NodeSpec
+from hammer2_proofs.original.operations.client import KEYBITS, Client
+from hammer2_proofs.original.operations.programs import AnyClient, Program
+from hammer2_proofs.original.operations.search import Case, World
+from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, PfsType
+
+SCAN_IS_SERVED: Final = "A scan goes on while each of its searches can read the blocks of a majority"
+FIRST, SECOND, FREE = 2, 4, 6
+
+_node = partial(NodeSpec, keys=(FIRST, SECOND), keybits=KEYBITS, element=BrefType.DATA)
+WORLDS: Final = {
+    "three masters": World((_node(), _node(), _node()), 3),
+    "a slave and a master": World((_node(PfsType.SLAVE), _node()), 1),
+    "a master and a soft master with a block table": World(
+        (_node(keys=(FIRST,)), _node(PfsType.SOFT_MASTER, tid=7, indirect=True)), 1
+    ),
+    "a soft slave and two soft masters": World((_node(PfsType.SOFT_SLAVE), *[_node(PfsType.SOFT_MASTER)] * 2), 1),
+}
+"""A renamed element has the size, the keybits and the tid of the one that it replaces."""
+
+
+class _Refused(Exception):
+    """A call has reported an error, which ends its step."""
+
+
+def _require(success: object) -> None:
+    if not success:
+        raise _Refused
+
+
+class _Steps:
+    """A caller that checks every error, and keeps its directory locked from step to step."""
+
+    def __init__(self, client: AnyClient) -> None:
+        self._client: Final = client
+        self._root: Final = client.top()
+        self._directory: Cluster | None = None
+        self._edits = 0
+
+    def _open(self) -> Cluster:
+        if self._directory is not None and self._directory.error:
+            self.close()
+        self._directory = self._directory or self._client.open(self._root)
+        if self._directory is None:
+            raise _Refused
+        return self._directory
+
+    def close(self) -> None:
+        if self._directory is not None:
+            self._client.close(self._directory)
+            self._directory = None
+
+    def end(self) -> None:
+        self.close()
+        self._client.drop(self._root)
+
+    @contextmanager
+    def _found(self, directory: Cluster, key: int, flags: int = Lookup.ALWAYS) -> Iterator[Cluster]:
+        _require(not directory.error)
+        found, _ = self._client.lookup(directory, key, key, flags)
+        if found is None:
+            raise _Refused
+        try:
+            _require(not found.error)
+            yield found
+        finally:
+            self._client.unlock(found)
+
+    def _go_to_free_key(self, directory: Cluster, key: int) -> None:
+        found, _ = self._client.lookup(directory, key, key)
+        if found is not None:
+            self._client.unlock(found)
+        _require(found is None and not directory.error)
+
+    def _edit(self, cluster: Cluster) -> None:
+        self._edits += 1
+        _require(self._client.modify(cluster) and self._client.edit(cluster, EDITED, self._edits))
+
+    @contextmanager
+    def _locked_root(self) -> Iterator[Cluster]:
+        self.close()
+        _require(self._client.lock(self._root))
+        try:
+            yield self._root
+        finally:
+            self._client.unlock(self._root)
+
+    # ---- the steps
+
+    def edit(self) -> None:
+        with self._found(self._open(), FIRST) as found:
+            self._edit(found)
+
+    def edit_two(self) -> None:
+        directory = self._open()
+        with self._found(directory, FIRST) as held:
+            with suppress(_Refused), self._found(directory, SECOND) as other:
+                self._edit(other)
+            self._client.load(held)
+            self._edit(held)
+
+    def edit_the_root(self) -> None:
+        with self._locked_root() as root:
+            self._edit(root)
+
+    def snapshot(self) -> None:
+        with self._locked_root() as root:
+            self._client.snapshot(root)
+
+    def resize(self) -> None:
+        directory = self._open()
+        with self._found(directory, FIRST) as found:
+            self._client.resize(directory, found, 11)
+
+    def create(self) -> None:
+        directory = self._open()
+        self._go_to_free_key(directory, FREE)
+        if created := self._client.create(directory, FREE, type=BrefType.DATA, flags=0):
+            self._client.unlock(created)
+
+    def delete(self) -> None:
+        directory = self._open()
+        with self._found(directory, FIRST) as found:
+            self._client.delete(directory, found)
+
+    def attach(self) -> None:
+        directory = self._open()
+        with self._found(directory, FIRST) as found:
+            _require(self._client.delete(directory, found))
+            self._go_to_free_key(directory, FREE)
+            self._client.create(directory, FREE, found, type=BrefType.DATA, flags=0)
+
+    def replace(self) -> None:
+        with suppress(_Refused):
+            self.delete()
+        directory = self._open()
+        with self._found(directory, SECOND) as found:
+            _require(self._client.delete(directory, found))
+            self._go_to_free_key(directory, FIRST)
+            self._client.rename(directory, found, FIRST)
+
+    def scan(self) -> None:
+        client, directory = self._client, self._open()
+        start = len(client.model.answered)
+        found, key_next = client.lookup(directory, 0, KEY_MAX, Lookup.ALWAYS)
+        while found is not None:
+            start = len(client.model.answered)
+            found, key_next = client.next(directory, found, KEY_MAX, key_next, Lookup.ALWAYS)
+        if directory.error and set(client.model.types) == {PfsType.MASTER}:
+            self._check_refused_scan(start)
+
+    def _check_refused_scan(self, start: int) -> None:
+        """A bad block excuses its node only in the search that meets it, unless a write has followed."""
+        model = self._client.model
+        has_written = any(question in ("modify", "create", "delete") for _, question, _ in model.answered)
+        excused = {
+            node
+            for number, (node, question, answer) in enumerate(model.answered)
+            if answer != QUESTIONS[question][0] and (number >= start or has_written or question != "block on the way")
+        }
+        self._client.demand(2 * len(excused) >= len(model.nodes), SCAN_IS_SERVED)
+
+    def load(self) -> None:
+        self.close()
+        self._client.load(self._root)
+        with self._found(self._open(), FIRST, Lookup.NODATA) as found:
+            self._client.load(found)
+
+
+STEPS: Final[Mapping[str, Callable[[_Steps], None]]] = {
+    "scan": _Steps.scan,
+    "edit": _Steps.edit,
+    "create": _Steps.create,
+    "delete": _Steps.delete,
+    "resize": _Steps.resize,
+    "replace": _Steps.replace,
+    "attach": _Steps.attach,
+    "edit two": _Steps.edit_two,
+    "edit the root": _Steps.edit_the_root,
+    "snapshot": _Steps.snapshot,
+}
+_READ_ALL: Final = (_Steps.scan, _Steps.load, _Steps.scan)
+"""The first scan uses the directory as the steps have left it, and the second a new lock."""
+
+
+def _take(names: Sequence[str], client: AnyClient) -> None:
+    steps = _Steps(client)
+    for name in names:
+        with suppress(_Refused):
+            STEPS[name](steps)
+    client.model.has_new_faults = False
+    for read in _READ_ALL:
+        with suppress(_Refused):
+            read(steps)
+    steps.end()
+
+
+def programs(length: int, names: Sequence[str] = tuple(STEPS)) -> dict[str, Program]:
+    """Return all sequences of so many steps."""
+    return {f"{', '.join(steps)} and read again": partial(_take, steps) for steps in product(names, repeat=length)}
+
+
+class _WithoutContracts(Case):
+    def client(self, semantics: Semantics, chooser: Chooser) -> Client:
+        caller = Caller(self.world.specs, self.world.nmasters, semantics, chooser)
+        caller.on = Waiving(caller.model, semantics, Kind)
+        return cast("Client", caller)  # these programs take either
+
+
+class Bounds(NamedTuple):
+    """A part of the search."""
+
+    length: int
+    most_bad: int
+    steps: tuple[str, ...] = tuple(STEPS)
+    worlds: tuple[str, ...] = tuple(WORLDS)
+
+    def cases(self) -> list[Case]:
+        """Return each sequence in each world."""
+        every = programs(self.length, self.steps)
+        return [_WithoutContracts(name, every[name], world, WORLDS[world]) for world in self.worlds for name in every]
+
+
+QUICK: Final = (Bounds(1, 1), Bounds(1, 2, ("scan", "create"), ("three masters",)))
+FULL: Final = (Bounds(1, 2), Bounds(2, 1))
