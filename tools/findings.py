@@ -33,6 +33,7 @@ Each page has the broken claims, the smallest counterexample and the repair. `ha
 same in a terminal. `make pages` writes these pages. Upstream has [its own list](../vote-findings.md).
 
 - **F** findings are defects in the code of [the original](../../explanation/trusted-base.md#the-original).
+  F47 to F50 show only across calls, and arise in part from earlier repairs.
 - **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
@@ -64,7 +65,7 @@ and on the fault-free runs of the operations.
 
 {steps}
 
-The steps of `resolve` cannot be split further. The last step gives `repaired-2`, under which every rule holds, with the
+The steps of `resolve` cannot be split further. The last step gives `repaired-3`, under which every rule holds, with the
 properties of `resolve` read for the raised number of masters (F44). It is not split, because a run of the operations
 stops at its first violation, which would hide a new one."""
 COMMON: Final = """
@@ -75,6 +76,7 @@ COMMON: Final = """
   {faults} faults or other unusual answers from the chain layer, smallest runs first. Its counterexample ends with a
   command, which needs a clone; `hammer2-cluster findings` prints it with the path of the installed file.
   {replay}
+- For F47 to F50, it runs one of [the sequences](../../explanation/across-calls.md#the-search) in their worlds.
 - For a P or V finding, the model checker searches all states breadth first.
 
 ## Notation

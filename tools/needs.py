@@ -13,12 +13,12 @@ from typing import Any, Final, TypedDict
 import click
 
 from hammer2_oracle.findings import protocol as protocol_report
-from hammer2_oracle.operations.counterexamples import all_other_repairs, evidence
+from hammer2_oracle.operations.counterexamples import all_other_repairs, cases_for, evidence
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search as explore
-from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.original.operations.search import Coverage, cases, search
+from hammer2_proofs.original.operations.programs import PROGRAMS
+from hammer2_proofs.original.operations.search import Coverage, search
 from hammer2_proofs.store.protocol import findings as protocol_findings
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import (
@@ -60,14 +60,15 @@ def _of_the_operations(repair: str) -> Needs:
     if found is None:
         raise click.ClickException(f"{repair} is not needed any more")
     example = found.counterexample
-    every = cases(PROGRAMS, WORLDS)
+    every = cases_for(repair)
     coverage = Coverage()
     if example.answers:
         every = [case for case in every if case.program_name == example.program]
     without = all_other_repairs(repair)
     fail = sorted({violation.rule for violation in search(every, without, len(example.answers), coverage)})
     programs = f"the program {example.program!r}" if example.answers else f"{len(PROGRAMS)} programs"
-    return {"fail": fail, "seen": f"{counted(coverage.runs, 'run')} of {programs} in {len(WORLDS)} worlds"}
+    worlds = {case.world_name for case in every}
+    return {"fail": fail, "seen": f"{counted(coverage.runs, 'run')} of {programs} in {len(worlds)} worlds"}
 
 
 def _of_the_protocol(row: Mapping[str, Any]) -> Needs:

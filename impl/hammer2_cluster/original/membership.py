@@ -169,6 +169,7 @@ async def settle_write(on: Runner, failed: Sequence[int], granted: int, *cluster
         if soft and set(soft).issubset(failed):  # the others lack the soft writes
             for i in range(cluster.nchains):
                 await remove(on, cluster, i, is_known=False)
+            cluster.error = Error.INCOMPLETE
     await recheck(on, *clusters)
     return refusal(clusters[0], granted)
 
@@ -182,9 +183,14 @@ def decide_anew(on: Runner, cluster: Cluster) -> None:
 
 async def recheck(on: Runner, *clusters: Cluster) -> None:
     """Resolve clusters again after steps that may have changed their members, once all their votes are decided."""
-    await on.known(*clusters)
+    await on.known(*[cluster for cluster in clusters if not _is_given_up(on, cluster)])
     for cluster in clusters:
         decide_anew(on, cluster)
+
+
+def _is_given_up(on: Runner, cluster: Cluster) -> bool:
+    """A cluster that has lost its soft master must not wait for the masters, which may be unreachable, to leave it."""
+    return on.semantics.no_soft_fallback and cluster.error != 0 and not any(cluster.members())
 
 
 async def heed_marks(on: Runner, cluster: Cluster) -> None:

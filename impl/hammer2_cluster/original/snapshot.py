@@ -6,7 +6,7 @@ from hammer2_cluster.core.contracts import ensure, require
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, SEQUENTIAL, operation, within_a_step
 from hammer2_cluster.original.data import rdata
-from hammer2_cluster.original.locking import unlock
+from hammer2_cluster.original.locking import error_of, unlock
 from hammer2_cluster.original.lookups import parent
 from hammer2_cluster.original.membership import believed, takes_writes, write_access
 from hammer2_cluster.original.modifying import (
@@ -178,6 +178,8 @@ async def snapshot_on_every_node(
 
     async def snapshot_member(i: int) -> bool:
         ochain = asked.array[i].chain = deref(cluster.array[i].chain)
+        if on.semantics.marked_nodes and error_of(on.semantics, cluster, i, ochain):  # it has failed while late
+            return False
         if on.semantics.locked_superroot and not takes_writes(deref(super_root).array[i].chain):
             return False
         return not await _snapshot_at(on_its_node, cluster, ochain, name, made[i], ids)

@@ -72,8 +72,8 @@ class ReferenceCluster:
         links: whether the operations under a lock reach the nodes only through messages, which ``cut`` can lose.
             Commit, resync and soft locks cross no link.
         clients: the number of clients, 1 to 4. Each can have one lock at a time.
-        semantics: the repairs of the operations. "repaired-2" has all, "original" has none, and
-            "repaired-2,-rechecked_write" lacks one. The replication protocol is always the repaired one.
+        semantics: the repairs of the operations. "original" has none, and "repaired-2,-rechecked_write" lacks one.
+            "repaired-3" runs as "repaired-2", because the replication protocol handles failed nodes itself.
         crash_seed: with a number, a crash loses, keeps or tears each unsynced write, as on a real disk. The same
             number gives the same results. With None, a crash loses all of them.
 

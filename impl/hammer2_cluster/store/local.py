@@ -32,7 +32,7 @@ from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_cluster.store.tree.write_digest import Journal
 from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.semantics import REPAIRED_2, Semantics
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics, for_the_store
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 __all__ = ["LABEL", "NodeStatus", "Store"]
@@ -82,7 +82,7 @@ class Store:
         """The live PFS of each node when it was opened."""
         self._histories: Final[dict[int, History]] = {}
         self._journal: Final = Journal(cast("ChainLayer", self.chains))
-        self.on: Final = Sequential(cast("ChainLayer", self._journal), semantics)
+        self.on: Final = Sequential(cast("ChainLayer", self._journal), for_the_store(semantics))
 
     @classmethod
     def make(
@@ -118,7 +118,7 @@ class Store:
         for slot, (device, radix) in enumerate(zip(devices, radixes, strict=True)):
             at_once(format_volume(device, ids(), clid, slot=slot, nodes=len(devices), indirect_radix=radix))
         store = cls.open(devices, ids, semantics)
-        store.run(create_pfs(Sequential(store.chains, semantics), store.chains, LABEL, types, ids()))
+        store.run(create_pfs(Sequential(store.chains, store.on.semantics), store.chains, LABEL, types, ids()))
         if SOFT_TYPES.isdisjoint(types):
             return store
         for node, device in enumerate(devices):

@@ -2,9 +2,9 @@
 
 This module joins the texts in ``hammer2_spec.original.findings`` with their counterexamples, for the command
 ``findings`` and the manual. Those of ``resolve`` come from the *matrix*, the stored table of properties against
-repairs. Those of the operations are stored traces. Each defect is shown with all repairs but its own, so that no other
-defect can be the cause. The matrix is computed without the repairs that ``repaired-2`` adds, but the examples that are
-shown from it also fail with them.
+repairs. Those of the operations are stored traces. Each defect is shown with a set that lacks only its own repair, so
+that no other defect can be the cause. The matrix is computed without the repairs that ``repaired-2`` adds, but the
+examples that are shown from it also fail with them.
 """
 
 import shlex
@@ -19,23 +19,29 @@ from hammer2_cluster.core.program import from_here, pasted, python
 from hammer2_oracle.findings.advice import index_of_step, when_to_apply
 from hammer2_oracle.findings.entry import WIDTH, Again, Block, Entry, Kind, Section, Shared, efforts
 from hammer2_oracle.findings.sections import affected_properties, introduction, reproduction
-from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs, evidence
+from hammer2_oracle.operations.counterexamples import (
+    MAX_BAD,
+    STORED,
+    all_other_repairs,
+    cases_for,
+    evidence,
+    extent_of,
+    set_with,
+)
 from hammer2_oracle.operations.kind import decode, draw_before
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_proofs.original.decision.examples import Example, drawn, judge
-from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.original.operations.search import Case
+from hammer2_proofs.original.operations import sequences
+from hammer2_proofs.original.operations.search import Coverage, search
 from hammer2_spec.original.decision.advice import GROUPS
 from hammer2_spec.original.decision.configuration import FOREIGN
 from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty
 from hammer2_spec.original.findings import FINDINGS, Finding
 from hammer2_spec.original.semantics import (
     REPAIRED,
-    REPAIRED_2,
     RESOLVE_REPAIRS,
     SEED,
-    VERSION_2_REPAIRS,
     Semantics,
     describe,
 )
@@ -48,8 +54,8 @@ PROPERTY_OF_THE_TITLE: Final = {
 """The property to show for a repair whose simplest counterexample is only a side effect on MSYNCED."""
 
 REPLAY: Final = (
-    "The command replays the recorded run. With `--semantics repaired-2`, it shows any call or state that the repair "
-    "changes; a trace does not record the error that a repaired write returns."
+    "The command replays the recorded run. With the repair switched on in `--semantics`, it shows any call or state "
+    "that the repair changes; a trace does not record the error that a repaired write returns."
 )
 
 LOST_QUORUM: Final = (
@@ -164,12 +170,16 @@ def problems_of(repair: str) -> Iterator[str]:
         yield f"no property fails without {repair}"
     elif repair not in RESOLVE_REPAIRS:
         example = found.counterexample
-        case = Case(example.program, PROGRAMS[example.program], example.world, WORLDS[example.world])
+        [case] = [
+            case
+            for case in cases_for(repair)
+            if (case.program_name, case.world_name) == (example.program, example.world)
+        ]
         if found.trace not in map(decode, STORED.read_bytes().splitlines()):
             yield "the stored trace differs; run make regenerate"
-        if repair not in VERSION_2_REPAIRS and case.run(SEED, example.picks)[2] is None:
+        if getattr(REPAIRED, repair) and case.run(SEED, example.picks)[2] is None:
             yield "the original passes the counterexample"
-        if case.run(REPAIRED_2, example.picks)[2] is not None:
+        if case.run(set_with(repair), example.picks)[2] is not None:
             yield "the counterexample still fails with the repair"
 
 
@@ -213,11 +223,11 @@ class _InResolve(_Original):
         }
         items = [f"- `{prop.name}` ({', '.join(prop.claims)}); holds with {enough[prop.name]}" for prop, _, _ in broken]
         refuted = (
-            "The properties are proved under `repaired`, which lacks the repairs of F44 to F46. If that set also "
+            "The properties are proved under `repaired`, which lacks the repairs of F44 to F50. If that set also "
             f"loses this repair, z3 refutes {counted(len(broken), 'property')}:"
         )
         yield Section("Affected properties", [refuted, *items])
-        without = f"With all repairs but this one (`{_without(self.repair)}`), resolve"
+        without = f"Without this repair (`{_without(self.repair)}`), resolve"
         alone = broken[0]._replace(semantics=all_other_repairs(self.repair))
         yield Section("Counterexample without this repair", _example(without, alone))
         yield reproduction(self.number, f"prove --semantics {_without(self.repair)} {broken[0].prop.name}")
@@ -250,7 +260,7 @@ class _InAnOperation(_Original):
 
     def counterexample(self) -> list[Block]:
         return [
-            f"The smallest run found that fails with all repairs but this one (`{_without(self.repair)}`):",
+            f"The smallest run found that fails without this repair (`{_without(self.repair)}`):",
             stored_trace(self.repair),
             Shared(REPLAY),
         ]
@@ -263,7 +273,7 @@ class _InAnOperation(_Original):
         if found is None:
             raise click.ClickException(f"{self.repair} is not needed any more")
         example = found.counterexample
-        seen = f"{len(PROGRAMS)} programs in {len(WORLDS)} worlds"
+        seen = extent_of(cases_for(self.repair))
         below = f" (the layer below: {', '.join(example.answers)})" if example.answers else ""
         return Again(counted(len(found.trace.steps), "step"), seen, example.message + below)
 
@@ -289,6 +299,24 @@ class _LostQuorum(_InAnOperation):
 
     def drawing(self) -> list[str]:
         return [*LOST_QUORUM]
+
+
+class _MissedWrite(_InAnOperation):
+    """F47, which also shows without a fault, and after a refused write."""
+
+    def counterexample(self) -> list[Block]:
+        return [
+            *super().counterexample(),
+            "Without any fault, a slave delivers the element that a rename has replaced:",
+            self._first_failure("replace"),
+            "After a refused write, a block that was never filled is read:",
+            self._first_failure("edit"),
+        ]
+
+    def _first_failure(self, step: str) -> list[str]:
+        every = sequences.Bounds(1, MAX_BAD, (step,), ("a slave and a master",)).cases()
+        found = next(search(every, all_other_repairs(self.repair), MAX_BAD, Coverage()))
+        return [part for line in str(found).splitlines() for part in textwrap.wrap(line, WIDTH, subsequent_indent="  ")]
 
 
 def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str, Any]:
@@ -328,6 +356,8 @@ def _entry(number: str, finding: Finding) -> Entry:
         return _InResolve(number, finding)
     if finding.repair == "rechecked_write":
         return _LostQuorum(number, finding)
+    if finding.repair == "marked_nodes":
+        return _MissedWrite(number, finding)
     return _InAnOperation(number, finding)
 
 

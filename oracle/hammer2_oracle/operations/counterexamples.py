@@ -4,20 +4,30 @@ The search runs each test program on each small initial cluster, a *world*. The 
 the chain layer, faults included. With them the run is repeated, and recorded as a trace.
 """
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from hammer2_oracle.operations import kind
 from hammer2_oracle.operations.record import Trace
 from hammer2_oracle.operations.recorder import record_case
+from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.original.operations import sequences
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.original.operations.search import Counterexample, Coverage, cases, search
+from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, cases, search
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED_2, Semantics
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, VERSION_3_REPAIRS, Semantics
 
 STORED: Final = kind.STORED
 """One trace for each repair, recorded with all other repairs in force."""
 MAX_BAD: Final = 2
-"""The maximum number of injected faults. Every repair has a counterexample with fewer."""
+"""The maximum number of injected faults."""
+_STEP_OF_THE_TITLE: Final = {
+    "marked_nodes": "edit",
+    "kept_unreadable": "scan",
+    "rejoined_scans": "scan",
+    "no_soft_fallback": "create",
+}
+"""A defect across calls shows in many sequences. Its finding uses the one that its title describes."""
 
 
 class Evidence(NamedTuple):
@@ -30,13 +40,31 @@ class Evidence(NamedTuple):
 
 def all_other_repairs(repair: str) -> Semantics:
     """Return the semantics in which only this repair is missing."""
-    return REPAIRED_2._replace(**{repair: False})
+    return set_with(repair)._replace(**{repair: False})
+
+
+def set_with(repair: str) -> Semantics:
+    """Return the set in which a repair is shown. The traces of the older findings are released under repaired-2."""
+    return REPAIRED_3 if repair in VERSION_3_REPAIRS else REPAIRED_2
+
+
+def cases_for(repair: str) -> list[Case]:
+    """Return the cases in which the defect of a repair is sought."""
+    if repair in VERSION_3_REPAIRS:
+        return sequences.Bounds(1, MAX_BAD, (_STEP_OF_THE_TITLE[repair],)).cases()
+    return cases(PROGRAMS, WORLDS)
+
+
+def extent_of(every: Sequence[Case]) -> str:
+    """Say how many programs and worlds these cases have."""
+    programs, worlds = {case.program_name for case in every}, {case.world_name for case in every}
+    return f"{counted(len(programs), 'program')} in {counted(len(worlds), 'world')}"
 
 
 def evidence(repair: str) -> Evidence | None:
     """Return the smallest counterexample with all repairs but one, or None if the bounds contain none."""
     without = all_other_repairs(repair)
-    every = cases(PROGRAMS, WORLDS)
+    every = cases_for(repair)
     found = next(search(every, without, MAX_BAD, Coverage()), None)
     if found is None:
         return None

@@ -209,6 +209,11 @@ def first_set_with(*repairs: str) -> str:
     raise ValueError(f"no set of repairs has {', '.join(repairs)}")
 
 
+def for_the_store(semantics: Semantics) -> Semantics:
+    """Switch off the repairs that repaired-3 adds. The store has its own failure handling, which clears no mark."""
+    return semantics._replace(**dict.fromkeys(VERSION_3_REPAIRS, False))
+
+
 def all_but(repair: str) -> Semantics:
     """Return the set that introduced a repair, without that repair."""
     return BASES[first_set_with(repair)]._replace(**{repair: False})

@@ -31,7 +31,7 @@ from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.chains import StoredChains
 from hammer2_cluster.store.tree.inode_data import InodeData
 from hammer2_cluster.store.tree.write_digest import Journal
-from hammer2_spec.original.semantics import REPAIRED_2, Semantics
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics, for_the_store
 
 
 class Mounted(NamedTuple):
@@ -153,7 +153,7 @@ class Assembly:
 
     def front_end(self, number: int, semantics: Semantics = REPAIRED_2) -> FrontEnd:
         """Register a client with the runner, on top of its journal."""
-        return self._runner.client(number, cast("ChainLayer", self.journals[number]), semantics)
+        return self._runner.client(number, cast("ChainLayer", self.journals[number]), for_the_store(semantics))
 
     def session(self, on: FrontEnd, number: int, root: Cluster, kind: type[Session] = Session) -> Session:
         """Create the session of a client."""

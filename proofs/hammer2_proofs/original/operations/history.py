@@ -157,7 +157,9 @@ class History:
                 del values[:age]
                 return
         expected = [value.start if isinstance(value, range) else value for value in values]
-        self._report(f"{element.name} {seen}, but its {field} must be {' or '.join(map(str, expected))}")
+        self._report(
+            f"{element.name} {seen}, but its {field.removesuffix('s')} must be {' or '.join(map(str, expected))}"
+        )
 
     def _read_the_focus(self, cluster: Cluster) -> None:
         if not cluster.error and cluster.focus is not None:

@@ -33,7 +33,8 @@ class MarkRules:
         return frozenset(() if self._model.pfs is None else self._model.pfs.behind)
 
     def _entries(self) -> set[tuple[Chain, int]]:
-        return {(chain, chain.bref.key) for node in self._model.nodes for chain in node.elements()}
+        attached = [chain for chain in self._model.chains if chain.parent is not None]
+        return {(chain, chain.bref.key) for chain in attached if chain.bref.type != BrefType.INDIRECT}
 
     def _state(self, chain: Chain) -> tuple[int, int, int] | None:
         """Return the key, the size and the edited byte of an attached chain."""

@@ -47,7 +47,7 @@ from hammer2_proofs.store.schedules.media import (
 )
 from hammer2_proofs.store.schedules.mounting import mounted
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.semantics import REPAIRED_2, Semantics, all_but
+from hammer2_spec.original.semantics import REPAIRED_2, all_but, repairs_of
 from hammer2_spec.store.protocol.state import MECHANISMS
 from hammer2_spec.vocabulary import EMBEDDED_BYTES
 
@@ -254,7 +254,7 @@ class World:
         self.chains = opened.chains
         self.root = opened.root
         without = scenario.without
-        is_operation_repair = without in Semantics._fields and without not in MECHANISMS
+        is_operation_repair = without in repairs_of(REPAIRED_2) and without not in MECHANISMS
         self.semantics = all_but(without) if is_operation_repair else REPAIRED_2
         count = len(scenario.programs)
         losses = scenario.faults if "new-medium" in scenario.kinds else 0
