@@ -30,7 +30,7 @@ def conform(small):
 @pytest.mark.long
 def test_all_operations_agree_on_the_small_install(conform):
     status, report = conform(EXAMPLE, "--seed=1")
-    assert (status, report["semantics"], report["unchecked_operations"]) == (0, "repaired-2", [])
+    assert (status, report["semantics"], report["unchecked_operations"]) == (0, "repaired-3", [])
 
 
 @pytest.mark.slow

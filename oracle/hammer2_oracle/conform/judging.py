@@ -298,6 +298,8 @@ def inferred(asked: Sequence[tuple[Configuration, Reply]]) -> tuple[Semantics, i
 
 def described(semantics: Semantics) -> str:
     """Return the shortest name for the repairs of resolve, ignoring those of the operations."""
+    if semantics in BASES.values():  # two named sets may have the same resolve
+        return describe(semantics)
     own = {name: getattr(semantics, name) for name in DECISION_REPAIRS}
     alike = [base._replace(**own) for base in BASES.values()]
     return min(map(describe, alike), key=len)

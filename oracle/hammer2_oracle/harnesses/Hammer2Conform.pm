@@ -43,7 +43,8 @@ my %FIELDS = (put => ['name', 'content', 'client'], remove => ['name', 'client']
     reconnect => ['node'], replace => ['node'], fail => ['node', 'at'], crash => ['node', 'at'], resync => [], status => []);
 
 # Answer requests until the oracle sends stop, and return the exit status. $semantics names the port's repairs:
-# 'seed' (none), 'repaired-2' (all), '+name,..' or 'repaired-2,-name,..'. Either $resolve or $begin may be undef.
+# 'seed' (none), 'repaired-3' (recommended), '+name,..' or 'repaired-3,-name,..'.
+# Either $resolve or $begin may be undef.
 sub serve {
     my ($name, $version, $semantics, $resolve, $begin, $capabilities) = @_;
     my $json = JSON::PP->new->utf8;

@@ -248,12 +248,25 @@ static inline void h2o_protect_pfs(const hammer2_pfs_t *pfs) {
     H2O_PROTECT("the iroot of a PFS", pfs->iroot);
 }
 
+static inline void h2o_read_marks(hammer2_pfs_t *pfs, const struct h2o_json *slots) {
+    H2O_FOR_EACH(slot, slots) {
+#ifdef H2O_BEHIND
+        H2O_BEHIND(pfs) |= (uint8_t)(1u << h2o_index(slot, H2O_SLOTS));
+#else
+        (void)pfs;
+        h2o_fail("the test case", "has marked nodes; define H2O_BEHIND as sample_hammer2.h does");
+#endif
+    }
+}
+
 static inline void h2o_add_pfs(const struct h2o_json *record) {
     hammer2_pfs_t *pfs = h2o_add(&h2o_pfss, h2o_allocate(sizeof *pfs));
 
     pfs->pfs_nmasters = (uint8_t)h2o_int(h2o_get(record, "nmasters"));
     for (int slot = 0; slot < H2O_SLOTS; slot++)
         pfs->pfs_types[slot] = (uint8_t)h2o_int(h2o_at(h2o_get(record, "types"), slot));
+    if (h2o_find(record, "behind"))
+        h2o_read_marks(pfs, h2o_get(record, "behind"));
     h2o_protect_pfs(pfs);
 }
 
@@ -399,6 +412,26 @@ static inline void h2o_print_number_as_key(int number) {
     h2o_print("\"%d\":", number);
 }
 
+static inline void h2o_print_marks(void) {
+#ifdef H2O_BEHIND
+    h2o_print(",\"behind\":{");
+    for (int number = 0; number < h2o_pfss.count; number++) {
+        hammer2_pfs_t *pfs = h2o_pfss.objects[number];
+
+        h2o_print_number_as_key(number);
+        h2o_print("[");
+        for (int slot = 0; slot < H2O_SLOTS; slot++) {
+            if (H2O_BEHIND(pfs) & (1u << slot)) {
+                h2o_print_comma();
+                h2o_print("%d", slot);
+            }
+        }
+        h2o_print("]");
+    }
+    h2o_print("}");
+#endif
+}
+
 static inline void h2o_print_world(void) {
     h2o_print("{\"clusters\":{");
     for (int number = 0; number < h2o_clusters.count; number++) {
@@ -430,7 +463,9 @@ static inline void h2o_print_world(void) {
         h2o_print_number_as_key(number);
         h2o_print("%" PRIu32, (uint32_t)inode->flags);
     }
-    h2o_print("}}");
+    h2o_print("}");
+    h2o_print_marks();
+    h2o_print("}");
 }
 
 #endif

@@ -223,7 +223,7 @@ conform_listen(const struct conform_port *port)
 
 /*
  * Serve a resolve callback. The name and version appear in reports. semantics names the port's repairs: "seed" (none),
- * "repaired-2" (all), "+name,.." or "repaired-2,-name,..".
+ * "repaired-3" (recommended), "+name,.." or "repaired-3,-name,..".
  */
 static inline int
 conform_serve(const char *name, const char *version, const char *semantics, conform_resolve_t *resolve)

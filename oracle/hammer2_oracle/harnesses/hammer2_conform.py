@@ -80,14 +80,17 @@ class Operation(NamedTuple):
     op: str
     args: dict[str, Any]
     world: dict[str, Any]
-    """The initial state: pmps, inodes, chains and clusters by number, and next_cluster, the next free number."""
+    """The initial state: pmps, inodes, chains and clusters by number, and next_cluster, the next free number.
+
+    With the repair marked_nodes, a PFS that has marked nodes lists their slots as ``behind``.
+    """
 
 
 class Performed(NamedTuple):
     """The result of an operation, as in an operation trace."""
 
     state: dict[str, Any]
-    """The changed objects."""
+    """The changed objects. ``"behind": {"0": [1, 2]}`` says that the marked slots of PFS 0 are now 1 and 2."""
     outcome: str = "ok"
     """``ok``, a failed assertion, or ``fault``."""
     result: Any = ...
@@ -160,7 +163,7 @@ def serve(
     Args:
         name: the port's name, for reports.
         version: the port's version, for reports.
-        semantics: its repairs: ``seed`` (none), ``repaired-2`` (all), ``+name,..`` or ``repaired-2,-name,..``.
+        semantics: its repairs: ``seed`` (none), ``repaired-3`` (recommended), ``+name,..`` or ``repaired-3,-name,..``.
         resolve: performs one call of resolve.
         begin: creates a cluster from a list of ``master`` and ``slave``, and pfs_nmasters.
         capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition`` and ``pause``.

@@ -19,6 +19,9 @@
  *     h2o_world.h        the chains, clusters and inodes of a test case
  *     h2o_wire.h         the messages
  *
+ * The recommended repairs, "repaired-3", keep marks in the PFS. With your own structures, define H2O_BEHIND as the
+ * sample does. A port without marks needs neither the macro nor the member.
+ *
  * The port may print: its standard output goes to standard error.
  *
  * SPDX-License-Identifier: BSD-3-Clause
@@ -169,7 +172,7 @@ static inline void h2o_answer(const struct h2o_json *request) {
         h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"this port has only the operations of 2015\"}", h2o_run);
 }
 
-/* Answer requests until told to stop. semantics names the port's repairs: "seed" (none), "repaired-2" or "+name,..". */
+/* Answer requests until told to stop. semantics names the port's repairs: "seed" (none), "repaired-3" or "+name,..". */
 static inline int h2o_serve(const char *name, const char *version, const char *semantics) {
     h2o_take_stdout();
     for (;;) {

@@ -170,7 +170,10 @@ typedef struct hammer2_pfs {
     uint8_t pfs_types[HAMMER2_MAXCLUSTER];
     uint8_t pfs_nmasters;
     hammer2_inode_t *iroot;
+    uint8_t behind; /* only for the repair marked_nodes: bit i is set if the node of slot i is marked */
 } hammer2_pfs_t;
+
+#define H2O_BEHIND(pfs) ((pfs)->behind) /* where the harness finds the marks */
 
 typedef struct hammer2_dev {
     hammer2_pfs_t *spmp;

@@ -376,9 +376,12 @@ def _arguments(operation: str, args: dict[str, object]) -> dict[str, Any]:
     return plain
 
 
-def record_case(case: Case, picks: Sequence[int], semantics: Semantics, name: str) -> tuple[records.Trace, bool]:
+def record_case(
+    case: Case, picks: Sequence[int] | Script, semantics: Semantics, name: str
+) -> tuple[records.Trace, bool]:
     """Record a run with scripted faults up to its first violation. Also return whether the trace is complete."""
-    client = Client(case.world.specs, case.world.nmasters, semantics, Script(picks))
+    script = picks if isinstance(picks, Script) else Script(picks)
+    client = Client(case.world.specs, case.world.nmasters, semantics, script)
     client.model.lenient = True
     recording = Recording(client)
     with suppress(Violation):

@@ -17,7 +17,7 @@ from hammer2_cluster.core.program import NAME, pasted
 from hammer2_cluster.decisions import DECISIONS, SEED_DECISION, SYNC, VOTES, Decision, Vote
 from hammer2_oracle.terminal.files import require_writable_directory
 from hammer2_oracle.terminal.words import escaped, shortened
-from hammer2_spec.original.semantics import VERSION_2_REPAIRS, Semantics, describe, parse
+from hammer2_spec.original.semantics import VERSION_2_REPAIRS, VERSION_3_REPAIRS, Semantics, describe, parse
 from hammer2_spec.upstream.sync import repairs as of_sync
 from hammer2_spec.upstream.vote import repairs as of_vote
 
@@ -25,9 +25,10 @@ F = TypeVar("F", bound=Callable[..., Any])
 Repairs: TypeAlias = of_vote.Repairs | of_sync.Repairs
 
 KNOWN: Final[dict[str, Decision | Vote]] = {**DECISIONS, **VOTES}
+_LATER_REPAIRS: Final = (*VERSION_2_REPAIRS, *VERSION_3_REPAIRS)
 SWITCHES_HELP: Final = (
     "+NAME applies only the named repairs. -NAME subtracts them from repaired, which for the 2015 code also lacks "
-    f"{', '.join(VERSION_2_REPAIRS)}. To drop only the named ones, say repaired-2,-NAME."
+    f"{', '.join(_LATER_REPAIRS)}. To drop only the named ones, say repaired-3,-NAME."
 )
 
 
@@ -61,8 +62,8 @@ def name_dropped_repairs(text: str) -> None:
     text = text.strip()
     if not text.startswith("-"):
         return
-    with_later_repairs = f"repaired-2,{text}"
-    dropped = [name for name in VERSION_2_REPAIRS if getattr(parse(with_later_repairs), name)]
+    with_later_repairs = f"repaired-3,{text}"
+    dropped = [name for name in _LATER_REPAIRS if getattr(parse(with_later_repairs), name)]
     if dropped:
         complain(
             f"-NAME subtracts from repaired, so these repairs are off too: {', '.join(dropped)}. "
@@ -107,11 +108,11 @@ def semantics_option(default: str) -> Callable[[F], F]:
     return click.option(
         "--semantics",
         type=SemanticsType(),
-        metavar="seed|repaired|repaired-2|+NAME,..|-NAME,..",
+        metavar="seed|repaired|repaired-2|repaired-3|+NAME,..|-NAME,..",
         default=default,
         show_default=True,
-        help="Repairs to apply. For none, say original (2015), upstream (2020) or seed (either). For all, say "
-        f"repaired-2 (2015) or repaired (2020). {SWITCHES_HELP}",
+        help="Repairs to apply. For none, say original (2015), upstream (2020) or seed (either). For a port, "
+        f"we recommend repaired-3 (2015) or repaired (2020). {SWITCHES_HELP}",
     )
 
 

@@ -28,6 +28,8 @@ from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.protocol.scenarios import Size, edited_scenarios, right_coverage, scenarios, wrong_coverage
 from hammer2_oracle.vectors.branches import decision_branches, operation_branches
 from hammer2_oracle.vectors.covering_traces import adding_branches, single_steps
+from hammer2_proofs.original.operations.chain_model import AFTER_A_FAILED_WRITE
+from hammer2_proofs.original.operations.search import Script
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag
@@ -149,6 +151,13 @@ def tallied(values: Iterable[object]) -> dict[str, int]:
 # ---- operations
 
 
+class _ScriptWithoutMarks(Script):
+    """Spends no pick on the state after a failed write, so that the released sets of repairs keep their runs."""
+
+    def choose(self, question: str, answers: Sequence[str]) -> str:
+        return answers[0] if question in AFTER_A_FAILED_WRITE else super().choose(question, answers)
+
+
 def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[records.Trace]:
     """Return runs of programs that each add a feature, then the random calls that ``conform`` makes."""
     random = Random(seed)  # noqa: S311 - reproducible, not secret
@@ -158,7 +167,8 @@ def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[record
         for case in every_case():
             picks = [random.randint(0, LARGEST_ANSWER) for _ in range(MAX_ANSWERS)] if attempt else []
             name = f"{case.program_name} on {case.world_name}" + (f", bad day {attempt}" if attempt else "")
-            trace, whole = record_case(case, picks, semantics, name)
+            script = Script(picks) if semantics.marked_nodes else _ScriptWithoutMarks(picks)
+            trace, whole = record_case(case, script, semantics, name)
             new = features(trace, size) - seen
             if new and whole:
                 seen |= new

@@ -7,9 +7,10 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_spec.original.semantics import VERSION_2_REPAIRS
+from hammer2_spec.original.semantics import VERSION_2_REPAIRS, VERSION_3_REPAIRS
 from tests.support.paths import PORTS
 
+LATER_REPAIRS = (*VERSION_2_REPAIRS, *VERSION_3_REPAIRS)
 ONE_MASTER_AHEAD = ("--nmasters", "0", "master:6", "master:5", "master:5")
 PORT = ("--slots", "0", "--examples", "0", "--", sys.executable, str(PORTS / "fake_implementation.py"))
 
@@ -24,14 +25,14 @@ def run(*words):
 
 
 def named_repairs(result):
-    return [name for name in VERSION_2_REPAIRS if f" {name}" in result.stderr]
+    return [name for name in LATER_REPAIRS if f" {name}" in result.stderr]
 
 
 def test_one_master_of_three_may_write_and_the_output_names_the_cause():
     result = run("resolve", "--semantics=-fresh_focus", *ONE_MASTER_AHEAD)
     assert result.exit_code == 0
     assert "readable and writable" in result.stdout
-    assert named_repairs(result) == [*VERSION_2_REPAIRS]
+    assert named_repairs(result) == [*LATER_REPAIRS]
 
 
 def test_the_advised_value_drops_only_the_named_repair():
@@ -43,7 +44,7 @@ def test_the_advised_value_drops_only_the_named_repair():
 
 def test_a_later_repair_that_was_named_is_not_reported():
     result = run("resolve", "--semantics=-counted_masters", *ONE_MASTER_AHEAD)
-    assert named_repairs(result) == ["isolated_errors", "cleared_access"]
+    assert named_repairs(result) == ["isolated_errors", "cleared_access", *VERSION_3_REPAIRS]
 
 
 @pytest.mark.parametrize(
@@ -51,7 +52,7 @@ def test_a_later_repair_that_was_named_is_not_reported():
     [
         ("--semantics=repaired",),
         ("--semantics=+fresh_focus",),
-        ("--semantics=-counted_masters,-isolated_errors,-cleared_access",),
+        ("--semantics=" + ",".join(f"-{name}" for name in LATER_REPAIRS),),
         ("--semantics=-top_tid", "--decision", "check"),
     ],
 )
@@ -75,4 +76,4 @@ def test_each_command_names_the_dropped_repairs_when_it_reads_the_option(command
 def test_conform_names_the_dropped_repairs(words):
     result = run("conform", *words)
     assert result.exit_code == 0, result.output
-    assert named_repairs(result) == [*VERSION_2_REPAIRS]
+    assert named_repairs(result) == [*LATER_REPAIRS]

@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar, cast
 from icontract import ViolationError
 
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology, votes
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_oracle.conform.operation.case import OperationCase
@@ -50,7 +50,7 @@ class Caller:
     def __init__(self, world: World, semantics: Semantics, random: Random) -> None:
         self.random: Final = random
         self.semantics: Final = semantics
-        self.answers: Final = Answers(random)
+        self.answers: Final = Answers(random, has_marks=semantics.marked_nodes)
         self.model: Final = VariedModel(world, self.answers, random)
         self._keys = sorted({key for spec in world.specs for key in spec.keys}) or [0]
 
@@ -131,6 +131,16 @@ class Caller:
     def key_next(self) -> int:
         """Choose the previous value of the variable that a lookup sets."""
         return self.one_of(KEY_MAX, KEY_MAX, KEY_MAX, 0, self.one_of(*self._keys))
+
+    # ---- marks
+
+    def mark_a_node(self, probability: float, arguments: tuple[object, ...] = ()) -> None:
+        """Sometimes mark a node without a vote, as a write through another cluster does. Prefer an argument's focus."""
+        if self.semantics.marked_nodes and self.model.pfs is not None and self.chance(probability):
+            foci = [cluster.slot_of(cluster.focus) for cluster in arguments if isinstance(cluster, Cluster)]
+            slot = self.one_of(self.random.randrange(len(self.model.nodes)), *foci[-1:])
+            if slot is not None and self.model.types[slot] in (*votes.AT_THE_QUORUM, *votes.SOFT):
+                self.model.pfs.behind.add(slot)
 
     # ---- clusters
 

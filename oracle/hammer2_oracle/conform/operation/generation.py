@@ -5,27 +5,31 @@ Operations and worlds take turns, so a smaller budget thins out all of them alik
 numbers, so a partial port gets the cases that a whole one gets.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
+from dataclasses import replace
 from itertools import islice
 from math import ceil
 from random import Random
 from typing import Final, NamedTuple
 
+from hammer2_oracle.conform.operation import _rare_calls
 from hammer2_oracle.conform.operation.caller import Caller, DeadEnd
-from hammer2_oracle.conform.operation.calls import CALLS
+from hammer2_oracle.conform.operation.calls import CALLS, Arguments
 from hammer2_oracle.conform.operation.case import OperationCase
 from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults, random_world
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, World, cases
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.original.semantics import VERSION_3_REPAIRS, Semantics
+from hammer2_spec.vocabulary import PfsType
 
 SOME_READS_FAIL: Final = Faults(0.35, "read error")
 MOST_READS_FAIL: Final = Faults(0.8, "read error")
 BEFORE_THE_CALL: Final = (NO_FAULTS, Faults(0.15), Faults(0.35), SOME_READS_FAIL, Faults(0.35, "wrong check code"))
 """More faults before the call would mostly keep the caller from reaching it."""
 DURING_THE_CALL: Final = (NO_FAULTS, Faults(0.2), Faults(0.5), Faults(0.9))
+SOME_MARKS: Final = 0.35
 MAX_ATTEMPTS: Final = 200
 """The runs for one case. Under some sets of repairs, an operation always fails an assertion."""
 
@@ -37,6 +41,10 @@ class Setting(NamedTuple):
     world: World
     before: Faults = NO_FAULTS
     during: Faults = NO_FAULTS
+    marks: float = 0
+    """With marked_nodes, the chance that a node is marked just before the call. Half as many start with a mark."""
+    arguments: Callable[[Caller], Arguments] | None = None
+    """Takes the place of the operation's usual steps."""
 
 
 THREE_MASTERS: Final = WORLDS["three masters"]
@@ -61,6 +69,32 @@ RARE_SETTINGS: Final = (
     Setting("create", World((NodeSpec(),) * 6, 6), during=Faults(0.6, "no space")),
 )
 """The settings of paths that need a coincidence, and that random settings would therefore often miss."""
+SOFT_MASTER: Final = NodeSpec(type=PfsType.SOFT_MASTER)
+SOFT_SLAVE: Final = NodeSpec(type=PfsType.SOFT_SLAVE)
+WITH_A_SLAVE: Final = World((*THREE_MASTERS.specs, NodeSpec(type=PfsType.SLAVE)), 3)
+WITH_SOFT_MEMBERS: Final = World((NodeSpec(), SOFT_MASTER, SOFT_MASTER, SOFT_SLAVE), 1)
+SOFT_IN_A_BLOCK_TABLE: Final = World((NodeSpec(), replace(SOFT_MASTER, indirect=True), SOFT_SLAVE), 1)
+RARE_IN_VERSION_3: Final = (
+    Setting("resolve", World((SOFT_MASTER, replace(SOFT_MASTER, tid=6), SOFT_MASTER), 1), marks=1),
+    Setting("load_async", WITH_SOFT_MEMBERS, marks=SOME_MARKS, arguments=_rare_calls.load_without_a_focus),
+    Setting("lookup", THREE_MASTERS, arguments=_rare_calls.lookup_after_a_resync),
+    Setting("lookup", IN_BLOCK_TABLES, during=Faults(0.35, "one that cannot be read")),
+    Setting("next", IN_BLOCK_TABLES, arguments=_rare_calls.next_after_a_resync),
+    Setting("next", World((NodeSpec(embedded=True),) * 3, 3), arguments=_rare_calls.next_after_a_resync),
+    Setting("next", THREE_MASTERS, arguments=_rare_calls.next_with_a_new_node),
+    Setting("modify", WITH_SOFT_MEMBERS, during=Faults(0.5, "write error")),
+    Setting("modsync", World((NodeSpec(),) * 5, 8), marks=1),
+    Setting("modsync", World((SOFT_MASTER,) * 2, 1), arguments=_rare_calls.modsync_without_data),
+    Setting("resize", WITH_SOFT_MEMBERS, during=Faults(0.6, "write error")),
+    Setting("resize", SOFT_IN_A_BLOCK_TABLE, arguments=_rare_calls.resize_under_the_directory),
+    Setting("create", WITH_A_SLAVE, arguments=_rare_calls.create_after_a_resync),
+    Setting("create", World((NodeSpec(),) * 4, 5), during=Faults(1)),
+    Setting("create", WITH_SOFT_MEMBERS, during=Faults(0.6, "no space")),
+    Setting("rename", WITH_SOFT_MEMBERS, during=Faults(0.6, "not done")),
+    Setting("delete", WITH_SOFT_MEMBERS, during=Faults(0.9)),
+    Setting("snapshot", WITH_SOFT_MEMBERS, during=Faults(0.6, "no space")),
+)
+"""More of them, for the repairs that ``repaired-3`` adds. The earlier sets keep their released cases."""
 RARE_PERIOD: Final = 5
 """Each of them is tried once in so many examples."""
 
@@ -86,11 +120,13 @@ def random_cases(
 ) -> Iterator[OperationCase]:
     """Yield cases in random worlds with faults. One example suffices for a case of each operation."""
     streams = {name: _cases_of(name, semantics, seed) for name in CALLS if name in operations}
+    is_version_3 = any(getattr(semantics, repair) for repair in VERSION_3_REPAIRS)
+    rare = (*RARE_SETTINGS, *RARE_IN_VERSION_3) if is_version_3 else RARE_SETTINGS
     for example in range(examples):
         for name, stream in streams.items():
             weight = CALLS[name].weight
             yield from islice(stream, ceil((example + 1) * weight) - ceil(example * weight))
-        for setting in RARE_SETTINGS[example % RARE_PERIOD :: RARE_PERIOD]:
+        for setting in rare[example % RARE_PERIOD :: RARE_PERIOD]:
             if setting.operation in operations:
                 yield from _if_defined(setting, semantics, Random(f"{seed} {example} {setting.operation}"))  # noqa: S311 - not a secret
 
@@ -101,7 +137,7 @@ def _cases_of(name: str, semantics: Semantics, seed: int) -> Iterator[OperationC
     while attempts < MAX_ATTEMPTS:
         attempts += 1
         setting = Setting(name, random_world(random), random.choice(BEFORE_THE_CALL), random.choice(DURING_THE_CALL))
-        for case in _if_defined(setting, semantics, random):
+        for case in _if_defined(setting._replace(marks=SOME_MARKS), semantics, random):
             attempts = 0
             yield case
 
@@ -118,6 +154,8 @@ def _case(setting: Setting, semantics: Semantics, random: Random) -> OperationCa
     call = CALLS[setting.operation]
     caller = Caller(setting.world, semantics, random)
     caller.answers.faults = setting.before
-    arguments = call.arguments(caller)
+    caller.mark_a_node(setting.marks / 2)
+    arguments = (setting.arguments or call.arguments)(caller)
+    caller.mark_a_node(setting.marks, arguments)
     caller.answers.faults = setting.during
     return caller.recorded(call.operation, *arguments)

@@ -12,6 +12,8 @@ from contextlib import suppress
 from functools import cache
 from typing import Final, NamedTuple
 
+from msgspec import UNSET, structs
+
 from hammer2_oracle.conform.operation.case import OK, OperationCase
 from hammer2_oracle.conform.operation.checker import Below, OperationJudgement, OperationReply, judged, performances
 from hammer2_oracle.conform.operation.generation import fault_free_cases
@@ -120,7 +122,8 @@ class Inquiry:
         """Run all cases. Once the port exits on an assertion, leave out other asserting cases. Raise GivenUp."""
         avoid_assertions = False
         implemented = examination.introduction.implemented
-        for case in (case for case in questions() if case.question.op in implemented):
+        cases = (case for case in questions() if case.question.op in implemented)
+        for case in cases if self.claimed.marked_nodes else map(_without_marks, cases):
             done = predicted_reply(self.claimed, case).done
             ends_badly = done is None or done.outcome != OK
             if not (avoid_assertions and ends_badly):
@@ -143,10 +146,13 @@ class Inquiry:
                     self._replies.append((case, below.said, reply))
 
     def infer(self) -> Inferred:
-        """Infer the repairs from the replies so far."""
-        return infer(
-            [Observation(case, transcript) for case, transcript in self._observations()], self.claimed, self.known
-        )
+        """Infer the repairs from the replies so far.
+
+        A port that neither claims nor sets marks may not know their field, so it must get no case of marked_nodes.
+        """
+        heard = [Observation(case, transcript) for case, transcript in self._observations()]
+        has_marks = self.claimed.marked_nodes or any(said.done and said.done.state.behind for _, said in heard)
+        return infer(heard, self.claimed, self.known if has_marks else (*self.known, "marked_nodes"))
 
     def _observations(self) -> Iterator[tuple[OperationCase, Transcript]]:
         for case, calls, reply in self._replies:
@@ -159,6 +165,12 @@ class Inquiry:
             right = right_for(semantics, case)
             if right is not None:
                 yield judged(right, reply, _replay_calls(right.calls, calls))
+
+
+def _without_marks(case: OperationCase) -> OperationCase:
+    world = case.question.world
+    world = structs.replace(world, pmps=[structs.replace(pfs, behind=UNSET) for pfs in world.pmps])
+    return case._replace(question=structs.replace(case.question, world=world))
 
 
 def _shown_by(case: OperationCase, semantics: Semantics, repairs: set[str]) -> set[str]:

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.original.modifying import INODE_OP_FLAGS, INODE_U
 from hammer2_cluster.original.objects import Blockref, Chain, ClusterItem
-from hammer2_proofs.original.operations.chain_model import Model, Node, NodeSpec
+from hammer2_proofs.original.operations.chain_model import AFTER_A_FAILED_WRITE, Model, Node, NodeSpec
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.vocabulary import (
     INODE_BYTES,
@@ -125,12 +125,15 @@ NO_FAULTS: Final = Faults()
 class Answers:
     """Chooses the chain layer's answers."""
 
-    def __init__(self, random: Random) -> None:
+    def __init__(self, random: Random, *, has_marks: bool = False) -> None:
         self._random = random
+        self._has_marks = has_marks
         self.faults = NO_FAULTS
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
         """Return one of the answers."""
+        if question in AFTER_A_FAILED_WRITE:  # drawing a number would change the cases of the released sets
+            return self._random.choice(answers) if self._has_marks else answers[0]
         rate, only = self.faults
         is_faulty = self._random.random() < rate
         if question in HARMLESS or (is_faulty and only is None):

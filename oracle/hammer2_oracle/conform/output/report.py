@@ -19,6 +19,7 @@ from hammer2_oracle.conform.cluster.report import FAILED, PASSED, ClusterReport
 from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, drawn_scenario
 from hammer2_oracle.conform.judging import (
+    DECISION_REPAIRS,
     HOLDS,
     NOBODY,
     VERDICTS,
@@ -63,7 +64,8 @@ from hammer2_oracle.terminal.restrictions import (
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.decision.notation import arguments, draw, format_flags, format_nmasters
-from hammer2_spec.original.semantics import Semantics, describe
+from hammer2_spec.original.findings import FINDINGS
+from hammer2_spec.original.semantics import REPAIRED_3, SEED, Semantics, describe, is_repaired
 
 AnyJudgement: TypeAlias = Judgement | OperationJudgement | ScenarioJudgement
 CAMPAIGN_TITLES: Final = {
@@ -266,6 +268,7 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
             )
         )
     notes = [comparison(report.introduction, report.described, report.matches)] if _is_compared(report) else []
+    notes += _about_known_defects(report)
     notes += [f"{count} skipped: {reason}" for reason, count in report.tally.reasons.most_common()]
     part = Part([*lines(report, kept)][1:], report.summary, report.status)
     return Results(report.introduction, report.described, [part], rows, notes, details, commands, report.restrictions)
@@ -274,6 +277,27 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
 def _is_compared(report: Report) -> bool:
     """Return whether answers are compared with the reference. Those of a cluster are not."""
     return not report.properties and not {"resolve", "operations"}.isdisjoint(report.introduction.parts)
+
+
+def _known_defects(report: Report) -> list[str]:
+    """Return the findings that remain in the semantics under which a port has passed."""
+    if report.status != ExitStatus.AGREE or not _is_compared(report):
+        return []
+    is_about_operations = "operations" in report.introduction.parts or is_repaired(report.semantics)
+    return [
+        number
+        for number, finding in FINDINGS.items()
+        if not getattr(report.semantics, finding.repair) and (is_about_operations or finding.repair in DECISION_REPAIRS)
+    ]
+
+
+def _about_known_defects(report: Report) -> Iterator[str]:
+    """Yield a line that names them, unless the port is a copy of the original, which has every defect on purpose."""
+    defects = _known_defects(report)
+    if is_repaired(report.semantics):  # the list is short
+        defects = [f"{number} ({FINDINGS[number].repair})" for number in defects]
+    if defects and report.semantics != SEED:
+        yield f"known defects of {report.described}: {', '.join(defects)}; we recommend {describe(REPAIRED_3)}"
 
 
 def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
@@ -321,6 +345,7 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
         yield f"shown by no answer, so assumed as claimed: {', '.join(report.untold)}"
     if _is_compared(report):
         yield f"compared with {semantics_in_words(report.described)}"
+    yield from _about_known_defects(report)
     if report.properties:
         yield from (f"{verdict}: {name}" for name, verdict in report.properties.verdicts.items() if verdict != HOLDS)
     for judgement, path in zip_longest(report.tally.first, kept):
@@ -419,6 +444,7 @@ def as_json(report: Report, command: Sequence[str], reproduce: str) -> dict[str,
         "unexplained": report.unexplained,
         "matches": report.matches,
         "untold": [*report.untold],
+        "known_defects": _known_defects(report),
         "status": report.status,
         "decisions": counts.total(),
         **{standing.name.lower(): counts[standing] for standing in CaseResult},

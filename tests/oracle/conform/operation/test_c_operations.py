@@ -19,6 +19,8 @@ STRICT = ("-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror")
 QUICK = ("--programs", "99", "--examples", "10")
 EXAMPLE = "operations_example.c"
 LOCKING = "locking_operations.c"
+MARKING = "marking_operations.c"
+FOR_MARKS = ("--programs", "1", "--examples", "30")
 PORTED = {"need_resize", "set_chainflags", "setflush", "ref", "drop", "copy", "delete"}
 OWN_RESOLVE = edited(RESOLVE, "bool good", "int good")
 
@@ -60,6 +62,22 @@ def test_a_port_that_locks_searches_and_changes_passes():
     build(LOCKING)
     report = conform(*QUICK)
     assert (report["status"], len(report["unchecked_operations"])) == (0, 29)
+
+
+def test_a_port_reads_and_sets_marks():
+    shutil.copy(PORTS / MARKING, ".")
+    build(MARKING, flags=STRICT)
+    assert conform(*FOR_MARKS)["status"] == 0
+    build(MARKING, "pfs->behind |=", "pfs->behind =")
+    assert "state.behind[0]" in [divergence["field"] for divergence in conform(*FOR_MARKS)["divergences"]]
+
+
+def test_a_pfs_without_marks_serves_for_the_older_sets():
+    header = Path("sample_hammer2.h")
+    header.write_text(edited(header.read_text(), "uint8_t behind;", "", "#define H2O_BEHIND", "#define UNUSED"))
+    build(EXAMPLE, flags=STRICT)
+    assert conform(*QUICK)["status"] == 0
+    assert "define H2O_BEHIND" in run("conform", "--semantics=+marked_nodes", *FOR_MARKS, "--", "./port").stdout
 
 
 @pytest.mark.parametrize("compiler", ["cc", "clang"])

@@ -1,0 +1,68 @@
+"""The steps to arguments that the repairs of ``repaired-3`` treat specially, and that ``calls`` seldom arrives at."""
+
+from hammer2_cluster.original import locking, lookups, modifying
+from hammer2_oracle.conform.operation.caller import Caller, needed
+from hammer2_oracle.conform.operation.calls import CALLS, Arguments
+from hammer2_spec.original.cluster_rules import chains_of
+from hammer2_spec.vocabulary import KEY_MAX, Lookup, Modify, Resolve
+
+
+def _set_marks(caller: Caller, *slots: int) -> None:
+    """Mark these nodes, and take all others as resynchronized."""
+    if caller.semantics.marked_nodes:
+        needed(caller.model.pfs).behind = set(slots)
+
+
+def next_after_a_resync(caller: Caller) -> Arguments:
+    """Scan on from an element that lacks a node. The range may end at the following key, or just before it."""
+    flags = caller.loading() | caller.flags(Lookup.NOLOCK, Lookup.SHARED)
+    searched = caller.lone_inode() if caller.model.nodes[0].spec.embedded else caller.roots()
+    parent = needed(caller.do(lookups.lookup_init, searched, flags))
+    caller.mark_a_node(1)
+    element, key_next = caller.do(lookups.lookup, parent, KEY_MAX, 0, KEY_MAX, flags)
+    _set_marks(caller)
+    caller.do(locking.resolve, parent)
+    bref = chains_of(needed(element))[0].bref
+    following_key = bref.key + 2**bref.keybits
+    return parent, element, key_next, 0, caller.one_of(following_key - 1, following_key, KEY_MAX), flags
+
+
+def next_with_a_new_node(caller: Caller) -> Arguments:
+    """Scan on in a parent that has one slot more than the element."""
+    element = caller.element(caller.directory(0, len(caller.model.nodes) - 1))
+    return caller.directory(), element, caller.key_next(), 0, KEY_MAX, 0
+
+
+def lookup_after_a_resync(caller: Caller) -> Arguments:
+    """Search a parent whose focus is not the first sound master, or whose last search was refused."""
+    parent = caller.directory()
+    _set_marks(caller, *caller.one_of((0,), (0, 1)))
+    caller.seek(parent, 0)
+    _set_marks(caller, len(caller.model.nodes) - 1)
+    return parent, caller.key_next(), *caller.key_range(), 0
+
+
+def create_after_a_resync(caller: Caller) -> Arguments:
+    """Create or attach an element after a slave that missed its deletion has lost its mark."""
+    arguments = CALLS["create"].arguments(caller)
+    _set_marks(caller)
+    return arguments
+
+
+def resize_under_the_directory(caller: Caller) -> Arguments:
+    """Pass the directory as the parent, although a node may have the element in a block table."""
+    return caller.model.inodes[0], caller.directory(), caller.lone_element(), 11, 0
+
+
+def modsync_without_data(caller: Caller) -> Arguments:
+    """Copy the edit of a focus that was marked meanwhile to members that may not be loaded."""
+    cluster = caller.lock(caller.roots(), Resolve.NEVER)
+    caller.do(modifying.modify, cluster, Modify.OPTDATA)
+    needed(needed(cluster.focus).data)[0] ^= 1
+    _set_marks(caller, 0)
+    return (cluster,)
+
+
+def load_without_a_focus(caller: Caller) -> Arguments:
+    """Load from an unlocked cluster."""
+    return caller.unlocked(), lambda _: None, object()
