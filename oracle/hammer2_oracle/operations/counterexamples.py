@@ -23,7 +23,7 @@ MAX_BAD: Final = 2
 """The maximum number of injected faults."""
 _STEP_OF_THE_TITLE: Final = {
     "marked_nodes": "edit",
-    "kept_unreadable": "scan",
+    "kept_unreadable": "find",
     "rejoined_scans": "scan",
     "no_soft_fallback": "create",
 }

@@ -11,6 +11,7 @@ from itertools import product
 from typing import Final, NamedTuple, cast
 
 from hammer2_cluster.core.enforcement import Kind
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Cluster
 from hammer2_proofs.original.operations.caller import Caller
@@ -32,6 +33,7 @@ WORLDS: Final = {
         (_node(keys=(FIRST,)), _node(PfsType.SOFT_MASTER, tid=7, indirect=True)), 1
     ),
     "a soft slave and two soft masters": World((_node(PfsType.SOFT_SLAVE), *[_node(PfsType.SOFT_MASTER)] * 2), 1),
+    "two masters": World((_node(), _node()), 2),
 }
 """A renamed element has the size, the keybits and the tid of the one that it replaces."""
 
@@ -156,6 +158,14 @@ class _Steps:
             self._go_to_free_key(directory, FIRST)
             self._client.rename(directory, found, FIRST)
 
+    def find(self) -> None:
+        directory = self._open()
+        for key in (FIRST, SECOND):
+            found, _ = self._client.lookup(directory, key, KEY_MAX)
+            if found is not None:
+                self._client.unlock(found)
+            _require(not directory.error)
+
     def scan(self) -> None:
         client, directory = self._client, self._open()
         start = len(client.model.answered)
@@ -175,6 +185,7 @@ class _Steps:
             for number, (node, question, answer) in enumerate(model.answered)
             if answer != QUESTIONS[question][0] and (number >= start or has_written or question != "block on the way")
         }
+        excused.update(deref(model.pfs).behind)  # a node that has disconnected
         self._client.demand(2 * len(excused) >= len(model.nodes), SCAN_IS_SERVED)
 
     def load(self) -> None:
@@ -186,6 +197,7 @@ class _Steps:
 
 STEPS: Final[Mapping[str, Callable[[_Steps], None]]] = {
     "scan": _Steps.scan,
+    "find": _Steps.find,
     "edit": _Steps.edit,
     "create": _Steps.create,
     "delete": _Steps.delete,
@@ -238,5 +250,9 @@ class Bounds(NamedTuple):
         return [_WithoutContracts(name, every[name], world, WORLDS[world]) for world in self.worlds for name in every]
 
 
-QUICK: Final = (Bounds(1, 1), Bounds(1, 2, ("scan", "create"), ("three masters",)))
+QUICK: Final = (
+    Bounds(1, 1, worlds=tuple(name for name in WORLDS if name != "two masters")),
+    Bounds(1, 2, ("scan",), ("three masters",)),  # two bad blocks
+    Bounds(1, 2, ("create",), ("two masters",)),  # a creation that cannot be undone
+)
 FULL: Final = (Bounds(1, 2), Bounds(2, 1))

@@ -1,0 +1,290 @@
+"""The rule across calls fails without each repair of repaired-3, and holds with late nodes and a second thread."""
+
+import random
+import sys
+from dataclasses import replace
+from functools import partial
+
+import pytest
+
+from hammer2_proofs.engines.mutation.injection import Edit, injected
+from hammer2_proofs.original.operations import history, mark_rules, sequences
+from hammer2_proofs.original.operations.caller import Caller
+from hammer2_proofs.original.operations.chain_model import EDITED, UNFILLED
+from hammer2_proofs.original.operations.client import Violation
+from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE
+from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
+from hammer2_proofs.original.operations.machine import OperationsMachine
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.original.operations.search import Case, Coverage, Script, World, search
+from hammer2_proofs.original.operations.sequences import FIRST, SCAN_IS_SERVED, SECOND, Bounds
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, all_but
+from hammer2_spec.vocabulary import KEY_MAX, ClusterFlag, Lookup
+
+THREE, SLAVE, SOFT, TWO_SOFT, _ = sequences.WORLDS
+
+
+def first_failure(semantics, step, world, most_bad):
+    return next(search(Bounds(1, most_bad, (step,), (world,)).cases(), semantics, most_bad, Coverage()), None)
+
+
+@pytest.mark.parametrize(
+    ("repair", "step", "world", "faults", "rule"),
+    [
+        ("marked_nodes", "edit", THREE, 1, READS_THE_LAST_WRITE),
+        ("marked_nodes", "replace", SLAVE, 0, READS_THE_LAST_WRITE),
+        ("marked_nodes", "edit", TWO_SOFT, 1, READS_THE_LAST_WRITE),
+        ("kept_unreadable", "find", SOFT, 1, READS_THE_LAST_WRITE),
+        ("no_soft_fallback", "create", SOFT, 1, READS_THE_LAST_WRITE),
+        pytest.param("rejoined_scans", "scan", THREE, 2, SCAN_IS_SERVED, marks=pytest.mark.slow),
+    ],
+)
+def test_each_repair_is_needed_within_the_bounds_of_the_standard_step(repair, step, world, faults, rule):
+    assert any(step in each.steps and world in each.worlds and faults <= each.most_bad for each in sequences.QUICK)
+    assert first_failure(REPAIRED_2, step, world, faults).rule == rule
+    assert first_failure(all_but(repair), step, world, faults).rule == rule
+    assert first_failure(REPAIRED_3, step, world, faults) is None
+
+
+def test_a_refused_write_leaves_an_unfilled_block_that_only_the_marks_keep_from_a_reader():
+    assert f"byte {UNFILLED}" in first_failure(REPAIRED_2, "edit", SLAVE, 2).message
+    assert first_failure(REPAIRED_3, "edit", SLAVE, 2) is None
+
+
+def edit_after_a_read_error_and_look_again():
+    state = OperationsMachine()
+    state.begin(seed=0, world="three masters", bad=0)
+    state.open(shared=False)
+    state.with_faults({"node 0: load": "read error"}).lookup(beg=1, nolock=False, stale=None)
+    state.edit(byte=1, grow=False, check=None)
+    state.close()
+    state.open(shared=False)
+    state.lookup(beg=1, nolock=False, stale=None)
+    return state.child.focus.data[EDITED]
+
+
+def test_the_machine_has_the_rule(monkeypatch):
+    assert edit_after_a_read_error_and_look_again() == 1
+    monkeypatch.setattr("hammer2_proofs.original.operations.machine.REPAIRED_3", REPAIRED_2)
+    with pytest.raises(Violation, match=READS_THE_LAST_WRITE):
+        edit_after_a_read_error_and_look_again()
+
+
+def test_the_rule_calls_neither_the_implementation_nor_the_specification():
+    called = set()
+
+    def note(frame, event, _):
+        if event == "call" and frame.f_back.f_globals is vars(history):
+            called.add(frame.f_globals["__name__"].partition(".")[0])
+
+    sys.setprofile(note)
+    try:
+        for case in Bounds(1, 0, worlds=(SLAVE,)).cases():
+            case.run(REPAIRED_3)
+    finally:
+        sys.setprofile(None)
+    assert {name for name in called if name.startswith("hammer2")} == {"hammer2_proofs"}
+
+
+def opened(world):
+    client = Caller(world.specs, world.nmasters, REPAIRED_3, Script())
+    return client, client.open(client.top())
+
+
+def test_a_refused_write_may_be_read_but_then_the_older_value_may_not():
+    client, directory = opened(WORLDS["a master"])
+    found, _ = client.lookup(directory, 1, 1)
+    content = found.focus.data
+    older, content[EDITED] = content[EDITED], 7
+    client.history.begins("modsync", {"cluster": found})
+    client.history.ends("modsync", {"cluster": found}, 1)
+    for byte in (older, 7):
+        content[EDITED] = byte
+        client.resolve(found)
+    content[EDITED] = older
+    with pytest.raises(Violation, match=READS_THE_LAST_WRITE):
+        client.resolve(found)
+
+
+def test_only_an_element_that_another_client_has_removed_may_vanish():
+    client, directory = opened(WORLDS["a master"])
+    first, second = client.model.nodes[0].elements()
+    first.parent = second.parent = None
+    client.model.removed_by_others.add(first)
+    assert client.lookup(directory, 1, 1)[0] is None
+    with pytest.raises(Violation, match=READS_THE_LAST_WRITE):
+        client.lookup(directory, 2, 2)
+
+
+def test_an_operation_may_not_shrink_the_quorum():
+    shrink = Edit(
+        "hammer2_cluster.original.locking:resolve", "cluster.lost_focus = None", "cluster.pmp.pfs_nmasters = 1"
+    )
+    with injected(shrink):
+        _, _, violation = Case("", PROGRAMS["scan"], "", WORLDS["two masters"]).run(REPAIRED_2)
+    assert "number of masters" in violation.rule
+
+
+@pytest.mark.parametrize(
+    ("wrong", "step", "world", "rule"),
+    [
+        ("touched", "edit", THREE, mark_rules.ALIKE),
+        ("nodes - took if took else set()", "edit", SLAVE, mark_rules.UNDAMAGED),
+        ("nodes - took", "create", SLAVE, mark_rules.ONLY_WRITES),
+        ("nodes - {min(took)} if took else touched", "edit", THREE, mark_rules.SOUND_STAYS),
+    ],
+)
+def test_each_rule_of_the_marks_can_fail(wrong, step, world, rule):
+    with injected(Edit("hammer2_cluster.original.votes:to_mark", "nodes - took if took else touched", wrong)):
+        assert first_failure(REPAIRED_3, step, world, 1).rule == rule
+
+
+def test_a_write_clears_ssynced_in_its_own_cluster_and_the_next_search_in_the_parent():
+    client, directory = opened(sequences.WORLDS[SLAVE])
+    found, _ = client.lookup(directory, FIRST, FIRST)
+    assert found.flags & directory.flags & ClusterFlag.SSYNCED
+    client.modify(found)
+    assert found.flags & (ClusterFlag.MSYNCED | ClusterFlag.SSYNCED) == ClusterFlag.MSYNCED
+    client.lookup(directory, SECOND, SECOND)
+    assert not directory.flags & ClusterFlag.SSYNCED
+
+
+# ---- late members
+
+
+class Fixed:
+    """The same nodes are slow throughout. ``faults`` has the answers to come, by node and question."""
+
+    def __init__(self, slow, faults):
+        self.slow_nodes = lambda _run: slow
+        self.answer = lambda _run, node, question, answers: (faults.get((node, question)) or [0]).pop(0) or answers[0]
+        self.lost_node = self.cancels = self.ends_episode = lambda *_: None
+
+
+@pytest.mark.parametrize(("failing", "is_accepted", "at_the_return"), [({2}, True, set()), ({0, 1}, False, {0, 1})])
+def test_a_late_member_is_marked_only_when_it_fails(failing, is_accepted, at_the_return):
+    run = LateRun(WORLDS[THREE], REPAIRED_3, Fixed(Slow((2,)), {(node, "modify"): ["write error"] for node in failing}))
+    root = run.top()
+    run.lock(root)
+    assert (run.modify(root), run.model.pfs.behind, run.awaited) == (is_accepted, at_the_return, set())
+    run.end_episode()
+    assert run.model.pfs.behind == failing
+
+
+@pytest.mark.parametrize("slow", [Slow((node,), pace) for node in range(3) for pace in Pace], ids=str)
+def test_a_scan_passes_two_bad_blocks_whichever_node_is_late(slow):
+    bad = "one that cannot be read"
+    faults = {(0, "block on the way"): [bad], (1, "block on the way"): [None, bad]}
+    run = LateRun(WORLDS[THREE], REPAIRED_3, Fixed(slow, faults))
+    directory = run.open(run.top())
+    found, key_next = run.lookup(directory, 0, KEY_MAX)
+    found, _ = run.next(directory, found, KEY_MAX, key_next)
+    assert found.focus.bref.key == 2
+    run.end_episode()
+    assert len(run.bad_answers_given) == 2
+
+
+def test_a_failed_soft_write_does_not_wait_for_a_stalled_master():
+    run = LateRun(sequences.WORLDS[SOFT], REPAIRED_3, Fixed(Slow((0,)), {(1, "create"): ["no space"]}))
+    directory = run.open(run.top())
+    assert (run.create(directory, 8), run.awaited) == (None, set())
+    run.end_episode()
+    assert directory.error
+
+
+def test_the_rule_holds_for_soft_clients_until_their_last_soft_master_disconnects():
+    schedule = Fixed(Slow(()), {})
+    run = LateRun(sequences.WORLDS[TWO_SOFT], REPAIRED_3, schedule)
+    schedule.lost_node = lambda *_: None if run.lost else 1
+    directory = run.open(run.top())
+    run.model.nodes[2].elements()[0].parent = None
+    with pytest.raises(Violation, match=READS_THE_LAST_WRITE):
+        run.lookup(directory, FIRST, FIRST)
+
+
+class RandomSchedule:
+    """Any nodes are slow for any time, with any number of faults."""
+
+    def __init__(self, rng):
+        self.rng = rng
+        self.rate = rng.choice((0.03, 0.1, 0.3))
+
+    def slow_nodes(self, run):
+        nodes = [node.number for node in run.model.nodes if self.rng.random() < 0.4]
+        return Slow(tuple(nodes), self.rng.choice(list(Pace)))
+
+    def answer(self, _run, _node, question, answers):
+        rate = 3 * self.rate if question in ("modify", "create", "rename", "delete") else self.rate
+        return self.rng.choice(answers) if self.rng.random() < rate else answers[0]
+
+    def lost_node(self, run, nodes):
+        return next((node for node in nodes if node not in run.lost and self.rng.random() < 0.002), None)
+
+    def cancels(self, _run):
+        return self.rng.random() < 0.005
+
+    def ends_episode(self, _run):
+        return self.rng.random() < 0.15
+
+
+LATE_WORLDS = [*sequences.WORLDS.values(), *(World(sequences.WORLDS[THREE].specs[:1] * n, n) for n in (3, 4, 5))]
+THREE_STEPS = [*sequences.programs(3).items()]
+
+
+def random_late_run(seed):
+    rng = random.Random(seed)
+    name, program = rng.choice(THREE_STEPS)
+    run = LateRun(rng.choice(LATE_WORLDS), REPAIRED_3, RandomSchedule(rng))
+    try:
+        run.run_program(program)
+    except Exception as error:
+        error.add_note(f"seed {seed}: {name} on {run.model.types} {' '.join(run.story)}")
+        raise
+    finally:
+        run.abandon()
+    return run
+
+
+@pytest.mark.parametrize(
+    "runs", [pytest.param(100, marks=pytest.mark.slow), pytest.param(5000, marks=pytest.mark.long)]
+)
+def test_the_rules_hold_in_random_sequences_with_late_nodes(runs):
+    with_marks = sum(bool(random_late_run(seed).model.pfs.behind) for seed in range(runs))
+    assert with_marks > runs / 2
+
+
+# ---- threads
+
+
+def two_threads(position, client):
+    """Edit one element while the modify of another has reached so many nodes. Then read both."""
+    directory = client.open(client.top())
+    found = [client.lookup(directory, key, key, Lookup.ALWAYS)[0] if directory else None for key in (FIRST, SECOND)]
+    if not all(found) or any(cluster.error for cluster in found):
+        return
+    rules, client.mark_rules = client.mark_rules, None  # they hold only when neither thread is within a call
+    modify, calls = client.model.modify, []
+
+    async def interrupted(chain, flags):
+        await modify(chain, flags)
+        calls.append(chain)
+        if len(calls) == position and client.modify(found[1]):
+            client.edit(found[1], EDITED, 2)
+
+    client.model.modify = interrupted
+    if client.modify(found[0]):
+        client.edit(found[0], EDITED, 1)
+    client.model.has_new_faults = False
+    for cluster in found:
+        client.unlock(cluster)
+    client.scan(directory, flags=Lookup.ALWAYS)
+    assert not rules or not [*rules.of_the_nodes()]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("position", [1, 2, 3])
+def test_the_rules_hold_if_another_thread_writes_during_a_write(position):
+    [case] = Bounds(1, 2, ("edit",), (THREE,)).cases()
+    case = replace(case, program=partial(two_threads, position))
+    assert next(search([case], REPAIRED_3, 2, Coverage()), None) is None
+    assert next(search([case], REPAIRED_2, 2, Coverage())).rule == READS_THE_LAST_WRITE
