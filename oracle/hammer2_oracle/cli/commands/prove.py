@@ -125,9 +125,10 @@ def prove(  # noqa: PLR0913 - one parameter per option
     """Prove all obligations, or those whose names contain a NAME.
 
     Properties are proved with the repairs that --semantics selects, but those of the operations (operation-votes)
-    only with repaired-2. The remaining obligations cover every set of repairs, or name the set that they cover. Each
-    result is proved, refuted (with a counterexample that was executed), vacuous (its assumptions are contradictory) or
-    undecided. A lemma is proved, but is only one step.
+    only with repaired-2 or repaired-3. Those of the marks (node-marks) need --semantics repaired-3. The remaining
+    obligations cover every set of repairs, or name the set that they cover. Each result is proved, refuted (with a
+    counterexample that was executed), vacuous (its assumptions are contradictory) or undecided. A lemma is proved,
+    but is only one step.
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
 
@@ -180,7 +181,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
         raise KeyboardInterrupt("while lifting the sources; nothing was proved yet") from None
     about_other_repairs = [prove_report.needs_more_repairs(obligation, semantics) for obligation in asked]
     if given_options("semantics") and asked and all(about_other_repairs):
-        raise click.UsageError("these obligations are proved only with all repairs; use --semantics repaired-2")
+        raise click.UsageError("these obligations need more repairs; use --semantics repaired-2 or repaired-3")
     if listing:
         prove_report.list_obligations(asked, as_json)
         return ExitStatus.AGREE

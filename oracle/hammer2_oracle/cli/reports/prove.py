@@ -26,10 +26,11 @@ from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, s
 from hammer2_proofs.engines.smt.obligations import Status as Answer
 from hammer2_proofs.engines.smt.values import negation
 from hammer2_proofs.original.votes.obligations import FAMILY as OPERATION_VOTES
+from hammer2_proofs.original.votes.obligations import ONLY_TESTED
 from hammer2_proofs.proving import NOT_PROVED, Tally, questions
 from hammer2_proofs.support.jobs import announce_failure
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, Semantics
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, REPAIRED_3, Semantics
 from hammer2_spec.upstream.vote.repairs import Repairs
 
 STATUS: Final = {
@@ -91,8 +92,8 @@ def prove(
 
 
 def needs_more_repairs(obligation: Obligation, semantics: Semantics | Repairs) -> bool:
-    """Return whether an obligation is about repaired-2, and so says nothing about the chosen repairs."""
-    return obligation.name.startswith(f"{OPERATION_VOTES}: ") and semantics != REPAIRED_2
+    """Return whether an obligation needs repaired-2 or later, and so says nothing about the chosen repairs."""
+    return obligation.name.startswith(f"{OPERATION_VOTES}: ") and semantics not in (REPAIRED_2, REPAIRED_3)
 
 
 def _restrictions(
@@ -105,6 +106,8 @@ def _restrictions(
     for family, rest in NOT_PROVED.items():
         if any(obligation.name.startswith(f"{family}: ") for obligation in asked):
             yield Restriction(f"{family}: {rest}")
+    if semantics == REPAIRED_3 and any(obligation.name.startswith(f"{OPERATION_VOTES}: ") for obligation in asked):
+        yield Restriction(f"{OPERATION_VOTES}: only tested under repaired-3 are {ONLY_TESTED}")
     if len(solvers) == 1:
         yield Restriction("only one solver", f"--solver {solvers[0]}")
     if semantics_name(semantics) != semantics_name(REPAIRED):

@@ -146,8 +146,8 @@ STEPS: tuple[Step, ...] = (
         _module("original.votes"),
         40,
         Kind.PROVED,
-        "The repaired operations vote and choose a copy as specified, for up to 8 nodes; that they take these "
-        "steps in the right order is only tested",
+        "The repaired operations vote and choose a copy as specified, and in a model the marks of repaired-3 keep "
+        "every accepted write, for up to 8 nodes; that they take these steps in the right order is only tested",
         subject=Subject.ORIGINAL,
         stage=Stage.PROOFS,
     ),

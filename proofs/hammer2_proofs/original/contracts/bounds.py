@@ -35,19 +35,23 @@ def statements(confirmed: Collection[str], masters: int = MEMBERS) -> list[str]:
             "Fixed everywhere: the runner is the sequential one. A cluster has at least one reference, and for modsync "
             f"at most {MODSYNC_REFS}. The focus is none or in a slot, no chain is in two slots or beyond nchains, and "
             "members have no parent. Chains have no device and no PFS, and only modsync gets loaded data. Cache "
-            "indexes are 0, and no read is in progress. Flag words have the defined bits and one more."
+            "indexes are 0, and no read is in progress. Flag words have the defined bits and one more. "
+            "No node is marked."
         ),
         (
-            f"Fixed for resolve, lock, unlock, modify and modsync: all repairs are on, "
-            f"the PFS has {counted(masters, 'master')} "
+            "Fixed for resolve, lock, unlock, modify and modsync: the first three have repaired-3, and the writes have "
+            f"repaired-2, as in the store. The PFS has {counted(masters, 'master')} "
             "and no other node, and the members are inodes of 1,024 zero bytes. The cluster is not NULL. Only resolve "
             "gets late members and any pfs_nmasters. Locking or modifying a chain may fail. No exception is allowed."
         ),
         (
-            f"Fixed for the other operations: all repairs are on or none, a cluster has at most {MEMBERS} slots, and a "
+            f"Fixed for the other operations: repaired-3 or no repairs, a cluster has at most {MEMBERS} slots, and a "
             f"lone chain at most {ANCESTORS} ancestors. The PFS is arbitrary, and members may be late. Each must raise "
             "exactly when its rule in raising.py says so."
         ),
-        "Not evaluated: the costly contracts of the operations, which need a log of the chain layer's calls.",
+        (
+            "Not evaluated: the costly contracts of the operations, which need a log of the chain layer's calls, and "
+            "the contract on the marks that a write leaves."
+        ),
         f"Not covered, {len(uncovered)} of the {len(OPERATIONS)} operations: {', '.join(uncovered)}.",
     ]

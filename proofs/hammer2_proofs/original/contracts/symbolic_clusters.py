@@ -20,7 +20,7 @@ from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.contracts.bounds import ANCESTORS, COUNT_MAX, MEMBERS
-from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics
+from hammer2_spec.original.semantics import REPAIRED_3, SEED, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, NMASTERS_MAX, TID_MAX, ChainFlag
 
 WORDS = frozenset({"flags", "check_algo"})
@@ -221,14 +221,14 @@ class _NoNodes:
 
 
 def make_runner(make: SymbolicFactory) -> Sequential:
-    """Return a sequential runner without nodes, with all repairs or none."""
+    """Return a sequential runner without nodes, with repaired-3 or no repairs."""
     layer: Any = _NoNodes()
     return Sequential(layer, make_semantics(make))
 
 
 def make_semantics(make: SymbolicFactory) -> Semantics:
-    """Choose all repairs or none."""
-    return REPAIRED_2 if make.space.smt_fork(desc="is_repaired") else SEED
+    """Choose repaired-3 or no repairs. Without marks, an accessor does the same under repaired-2."""
+    return REPAIRED_3 if make.space.smt_fork(desc="is_repaired") else SEED
 
 
 class _ExactFloat:

@@ -23,10 +23,12 @@ from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.contracts.bounds import MEMBERS, MODSYNC_REFS
 from hammer2_proofs.original.contracts.symbolic_clusters import WORD_BITS, flag_word, make_cluster, number
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, NMASTERS_MAX, BrefType, ChainFlag, Error, PfsType
 
 OPERATIONS: Final = (locking.resolve, locking.lock, locking.unlock, modifying.modify, modifying.modsync)
+_WRITES: Final = (modifying.modify, modifying.modsync)
+"""These are checked as the store runs them. Without marks, the others do the same under both sets of repairs."""
 
 
 class SymbolicNodes:
@@ -109,7 +111,8 @@ _EMPTY_INODE: Final = bytearray(INODE_BYTES)
 
 def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> Callable[..., str]:
     """Return a function whose contract holds exactly if all contracts of the operation do, except the costly."""
-    checks = Contracts(operation).checks_of({"on": Sequential(cast("ChainLayer", None), REPAIRED_2)})
+    semantics = REPAIRED_2 if operation in _WRITES else REPAIRED_3
+    checks = Contracts(operation).checks_of({"on": Sequential(cast("ChainLayer", None), semantics)})
     body = inspect.unwrap(operation)
     is_coroutine = inspect.iscoroutinefunction(body)
     parameters = list(inspect.signature(body).parameters)
@@ -126,7 +129,7 @@ def as_plain_function(operation: Callable[..., Any], masters: int = MEMBERS) -> 
 
     def arguments_for(nodes: SymbolicNodes) -> dict[str, Any]:
         with NoTracing():  # type: ignore[no-untyped-call] # a traced call of dict gives a slow, symbolic one
-            on = Sequential(cast("ChainLayer", nodes), REPAIRED_2)
+            on = Sequential(cast("ChainLayer", nodes), semantics)
             return dict(zip(parameters, (on, nodes.cluster, nodes.flags), strict=False))
 
     @icontract.require(meets_preconditions, enabled=True)

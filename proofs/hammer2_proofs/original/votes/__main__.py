@@ -1,6 +1,7 @@
-"""Prove the votes and the focus of the repaired operations for 1 to 8 members, and test the outlines of that proof.
+"""Prove the votes, the focus and the marks of the repaired operations for 1 to 8 members, and test their outlines.
 
-The first failure ends the run. `hammer2-cluster prove operation-votes` lists and selects the single obligations.
+The first failure ends the run. `hammer2-cluster prove --semantics repaired-3 operation-votes node-marks` lists and
+selects the single obligations.
 """
 
 import sys
@@ -12,13 +13,15 @@ import click
 from hammer2_cluster.core.program import pasted, python, quoted
 from hammer2_proofs.engines.mutation.runner import cpu_seconds
 from hammer2_proofs.engines.smt.obligations import Status, discharge
+from hammer2_proofs.original.votes import mark_proofs
 from hammer2_proofs.original.votes.comparison import RUNS, first_failure
-from hammer2_proofs.original.votes.obligations import FAMILY, obligations
+from hammer2_proofs.original.votes.obligations import FAMILY, ONLY_TESTED, obligations
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
+from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes.properties import PROPERTIES
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -35,16 +38,20 @@ def compare(runs: int, seed: int) -> ExitStatus:
     if failure is None:
         return ExitStatus.AGREE
     print(BROKEN_RULE + failure.rule, failure.run, sep="\n")
-    print(f"votes, repaired-2: violated: {failure.rule}")
+    print(f"votes, {failure.repairs}: violated: {failure.rule}")
     print(f"Reproduce with: {quoted(python())} -m {__package__} --runs {runs} --seed {seed}")
     return ExitStatus.DIFFER
 
 
 def prove_group(group: str) -> int:
-    """Discharge the lemmas, or the obligations of one operation, and return their number. Raises NotPassed."""
+    """Discharge the obligations of the marks, the lemmas or one operation, and count them. Raises NotPassed."""
     print(f"votes: proving {'the lemmas that the properties rest on' if group == 'lemma' else group}")
+    if group == mark_proofs.FAMILY:
+        family, asked = group, mark_proofs.obligations()
+    else:
+        family, asked = FAMILY, obligations(lambda name: _group_of(name) == group)
     count = 0
-    for obligation in obligations(lambda name: _group_of(name) == group):
+    for obligation in asked:
         result = discharge(obligation, timeout=QUERY_SECONDS)
         if result.status is not Status.PROVED:
             verdict = f"{result.status.value}: {result.name}"
@@ -54,8 +61,8 @@ def prove_group(group: str) -> int:
                 verdict += f" (a lemma for {result.needed_for})"
             raise NotPassed(
                 f"{BROKEN_RULE * (result.status is Status.REFUTED)}{result.detail}\n"
-                f"votes, repaired-2: {verdict}\n"
-                f"Reproduce with: {pasted('prove', f'{FAMILY}: {result.name}')}",
+                f"votes: {verdict}\n"
+                f"Reproduce with: {pasted('prove', '--semantics', 'repaired-3', f'{family}: {result.name}')}",
                 ExitStatus.UNDECIDED if result.status is Status.UNDECIDED else ExitStatus.DIFFER,
             )
         count += 1
@@ -75,7 +82,7 @@ def _groups() -> list[str]:
         return False
 
     next(obligations(note), None)
-    return [*groups]
+    return [*groups, mark_proofs.FAMILY]
 
 
 def prove(proved: Counter[str]) -> ExitStatus:
@@ -87,6 +94,24 @@ def prove(proved: Counter[str]) -> ExitStatus:
         print(failure)
         return failure.status
     return ExitStatus.AGREE
+
+
+def _report(proved: Counter[str], runs: int, seed: int) -> None:
+    """Print what a pass has shown."""
+    lemmas = proved.pop("lemma")
+    print(*(f"{count:3} proved of {group}" for group, count in proved.items()), sep="\n")
+    print(f"Only modelled in {mark_proofs.FAMILY}: {mark_proofs.ONLY_MODELLED}")
+    print(
+        "Tested, not proved: the operations do as their outlines and that model do "
+        f"({counted(runs, 'run')}, about half under repaired-3, seed {seed})"
+    )
+    print(f"Only tested under repaired-3: {ONLY_TESTED}")
+    print(
+        f"votes: {len(PROPERTIES)} properties of the outlines (repaired-2, whose decisions repaired-3 shares) and "
+        f"{len(marks.PROPERTIES)} of a model of the marks (repaired-3) proved for 1 to {MAXCLUSTER} members "
+        f"({proved.total()} obligations, {lemmas} lemmas); outlines and model tested in {counted(runs, 'run')}; "
+        f"{cpu_seconds():.0f} CPU-seconds"
+    )
 
 
 @click.command(help=__doc__)
@@ -105,12 +130,7 @@ def main(runs: int, seed: int) -> None:
         print("votes: interrupted")
         status = ExitStatus.UNDECIDED
     if status is ExitStatus.AGREE:
-        lemmas = proved.pop("lemma")
-        print(*(f"{count:3} proved of {operation}" for operation, count in proved.items()), sep="\n")
-        print(f"Tested, not proved: the operations do as their outlines do ({counted(runs, 'run')}, seed {seed})")
-        counts = f"{len(PROPERTIES)} properties proved for 1 to {MAXCLUSTER} members ({proved.total()} obligations"
-        rest = f"{lemmas} lemmas); outlines tested in {counted(runs, 'run')}; {cpu_seconds():.0f} CPU-seconds"
-        print(f"votes, repaired-2: {counts}, {rest}")
+        _report(proved, runs, seed)
     sys.exit(status)
 
 

@@ -2,15 +2,22 @@
 
 from collections.abc import Iterator, Sequence
 from itertools import islice
+from random import Random
 from typing import NamedTuple, TypeVar
 
-from hammer2_proofs.original.votes.arguments import first_difference, recorded_decisions
+from hammer2_proofs.original.votes.arguments import Decision, first_difference, recorded_decisions
 from hammer2_proofs.original.votes.description import described, described_result
-from hammer2_proofs.original.votes.drawing import situations
+from hammer2_proofs.original.votes.drawing import any_marks, situations
+from hammer2_proofs.original.votes.marked_runs import (
+    as_outlined,
+    modelled_marks,
+    with_its_differences,
+    with_other_arguments,
+)
 from hammer2_proofs.original.votes.outlines import OUTLINES
-from hammer2_proofs.original.votes.replay import observable, replay
+from hammer2_proofs.original.votes.replay import Replay, observable
 from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES
-from hammer2_spec.original.votes.situation import Call, Roster, Situation
+from hammer2_spec.original.votes.situation import Call, Result, Roster, Situation
 from hammer2_spec.original.votes.terms import is_counted, is_possible
 
 Item = TypeVar("Item")
@@ -19,7 +26,20 @@ RUNS = 2_000
 OPERATION_OF = {call: name for name, calls in OPERATIONS.items() for call in calls}
 OUTLINE = "The operation has the result of its outline, which is its order of calls in the proof (votes/outlines.py)."
 ARGUMENTS = "The operation calls each decision with arguments that its outline passes too (votes/outlines.py)."
+MARKS = "The operation leaves the marks that the model of their proof leaves (votes/mark_model.py)."
 NO_EXCEPTION = "The real operation raises no exception."
+
+
+class Run(NamedTuple):
+    """The input of a real operation."""
+
+    situation: Situation
+    marked: set[int] | None
+    """The marked nodes under ``repaired-3``, or None under ``repaired-2``."""
+
+    def as_outlined(self) -> Situation:
+        """Return the situation that stands for this run in the proof."""
+        return self.situation if self.marked is None else as_outlined(self.situation, self.marked)
 
 
 class Failure(NamedTuple):
@@ -27,69 +47,89 @@ class Failure(NamedTuple):
 
     rule: str
     run: str
+    repairs: str
 
 
-def broken_rule(situation: Situation) -> str:
-    """Run the real operation, and return the first rule that it breaks, or the empty string."""
-    operation = OPERATION_OF[Call(situation.call)]
+def broken_rule(run: Run) -> tuple[str, str]:
+    """Run the real operation. Return the first rule that it breaks, or the empty string, and any details."""
     try:
         with recorded_decisions() as real:
-            result = replay(situation)
-    except Exception:  # noqa: BLE001 - a wrong operation can raise anything
-        return NO_EXCEPTION
+            replay = Replay(*run)
+            result = replay.result()
+        marked = replay.marked.copy()
+        aftermath = None if run.marked is None else replay.aftermath()
+        situation = run.as_outlined()
+    except Exception as error:  # noqa: BLE001 - a wrong operation can raise anything
+        return NO_EXCEPTION, f"  the run ends with {error!r}"
+    operation = OPERATION_OF[Call(situation.call)]
     for prop in PROPERTIES:
         if prop.second is None and operation in prop.operations and not prop.holds(situation, result):
-            return prop.sentence
+            return prop.sentence, ""
+    if run.marked is not None and aftermath is not None:
+        modelled = modelled_marks(situation, run.marked, result, aftermath)
+        if modelled != aftermath.marked:
+            expected = "rules this write out" if modelled is None else f"has {sorted(modelled)}"
+            return MARKS, f"  in the end the marked nodes are {sorted(aftermath.marked)}, but the model {expected}"
+    return _difference_from_the_outline(run, result, marked, real)
+
+
+def _difference_from_the_outline(
+    run: Run, result: Result, marked: set[int], real: Sequence[Decision]
+) -> tuple[str, str]:
+    """marked: the marked nodes when the call returned."""
+    call = Call(run.situation.call)
+    outline = OUTLINES[OPERATION_OF[call]]
     try:
         with recorded_decisions() as outlined:
-            expected = OUTLINES[operation](situation)
+            expected = observable(outline(run.as_outlined()), call)
     except Exception:  # noqa: BLE001 - an outline calls the real decisions, also where its operation skips them
-        return OUTLINE
-    if result != observable(expected, situation.call):
-        return OUTLINE
-    return ARGUMENTS if first_difference(real, outlined, len(situation.nodes)) else ""
+        return OUTLINE, described_result("its outline", run.as_outlined(), outline)
+    if run.marked is not None:
+        expected = with_its_differences(run.situation, expected, result, marked)
+        real = [decision for decision in real if decision.name not in with_other_arguments(run.situation)]
+    if result != expected:
+        return OUTLINE, described_result("its outline", run.as_outlined(), outline)
+    difference = first_difference(real, outlined, len(run.situation.nodes))
+    return ARGUMENTS if difference else "", difference
 
 
-def _other_arguments(situation: Situation) -> str:
-    with recorded_decisions() as real:
-        replay(situation)
-    with recorded_decisions() as outlined:
-        OUTLINES[OPERATION_OF[Call(situation.call)]](situation)
-    return first_difference(real, outlined, len(situation.nodes))
-
-
-def failure_in(situation: Situation) -> Failure | None:
-    """Return the failure of a situation, with as few nodes as still break the same rule."""
-    rule = broken_rule(situation)
+def failure_in(run: Run) -> Failure | None:
+    """Return the failure of a run, with as few nodes as still break the same rule."""
+    rule, _ = broken_rule(run)
     if not rule:
         return None
-    while smaller := next((each for each in _smaller(situation) if broken_rule(each) == rule), None):
-        situation = smaller
-    lines = [described(situation)]
-    if rule == OUTLINE:
-        lines.append(described_result(situation, OUTLINES[OPERATION_OF[Call(situation.call)]]))
-    if rule == ARGUMENTS:
-        lines.append(_other_arguments(situation))
-    return Failure(rule, "\n".join(lines))
+    while smaller := next((each for each in _smaller(run) if broken_rule(each)[0] == rule), None):
+        run = smaller
+    _, details = broken_rule(run)
+    return Failure(rule, f"{described(*run)}\n{details}".rstrip(), "repaired-2" if run.marked is None else "repaired-3")
+
+
+def random_runs(seed: int) -> Iterator[Run]:
+    """Yield runs without end, under the two sets of repairs in turn."""
+    random = Random(seed)  # noqa: S311 - not a secret
+    for number, situation in enumerate(situations(seed)):
+        yield Run(situation, any_marks(random, situation) if number % 2 else None)
 
 
 def first_failure(runs: int, seed: int) -> Failure | None:
-    """Return the first failure in so many random situations."""
-    return next(filter(None, map(failure_in, islice(situations(seed), runs))), None)
+    """Return the first failure in so many random runs."""
+    return next(filter(None, map(failure_in, islice(random_runs(seed), runs))), None)
 
 
-def _smaller(situation: Situation) -> Iterator[Situation]:
-    """Yield the possible situations with one node fewer."""
+def _smaller(run: Run) -> Iterator[Run]:
+    """Yield the possible runs with one node fewer."""
+    situation = run.situation
     types, nmasters = situation.roster
     for i in range(len(types)) if len(types) > 1 else ():
         focus = situation.focus
         if focus is not None and focus >= i:
             focus = None if focus == i else focus - 1
+        marked = None if run.marked is None else {j if j < i else j - 1 for j in run.marked - {i}}
         for count in (nmasters,) if nmasters is None else (nmasters - 1, nmasters):
             roster = Roster(_without(types, i), count)
             smaller = situation._replace(roster=roster, nodes=_without(situation.nodes, i), focus=focus)
             if is_counted(roster) and is_possible(smaller):
-                yield smaller
+                yield Run(smaller, marked)
 
 
 def _without(items: Sequence[Item], i: int) -> tuple[Item, ...]:

@@ -1,6 +1,7 @@
 """Describing a run in a situation."""
 
 from collections.abc import Callable
+from functools import partial
 from textwrap import indent
 
 from hammer2_proofs.original.votes.replay import replay
@@ -23,7 +24,7 @@ def is_usual(s: Situation) -> bool:
     return s.focus is not None and s.flags & ACCESS == access_through(s.roster.types[s.focus])
 
 
-def described(situation: Situation) -> str:
+def described(situation: Situation, marked: set[int] | None = None) -> str:
     """Describe a situation and, at the end, the result of the real operation."""
     call = Call(situation.call)
     focus = format_focus(situation.focus) if situation.lost_tid is None else f"lost at tid {situation.lost_tid}"
@@ -35,20 +36,23 @@ def described(situation: Situation) -> str:
         head += f"; the second cluster has {format_flags(situation.other_flags)}"
     if call == Call.SNAPSHOT:
         head += f"; the flags were {format_flags(situation.granted)} at its start"
+    if marked is not None:
+        head += f"; under repaired-3, with the marked nodes {sorted(marked)}"
     nodes = [
         f"  node {i}, {type_name(pfs_type)}: {_node(call, node)}"
         for i, (pfs_type, node) in enumerate(zip(situation.roster.types, situation.nodes, strict=True))
     ]
-    return "\n".join([head, *nodes, described_result(situation, replay)])
+    real = described_result("the real operation", situation, partial(replay, marked=marked))
+    return "\n".join([head, *nodes, real])
 
 
-def described_result(situation: Situation, run: Callable[[Situation], Result]) -> str:
+def described_result(subject: str, situation: Situation, run: Callable[[Situation], Result]) -> str:
     """Describe the result or the exception of the real operation, or of an outline."""
     try:
         end = _result(Call(situation.call), run(situation))
     except Exception as error:  # noqa: BLE001 - a wrong operation can raise anything
         end = f"raises {error!r}\n{indent(first_frames(error), '  ')}"
-    return f"  {'the real operation' if run is replay else 'its outline'} {end}"
+    return f"  {subject} {end}"
 
 
 def _member(member: Member) -> str:

@@ -12,7 +12,9 @@ from hammer2_spec.original.votes.terms import (
     ACCESS,
     ALONE,
     DECIDED,
+    REPLICAS,
     SEARCHES,
+    SOFT,
     WITH_A_LOST_FOCUS,
     WITH_TWO_CLUSTERS,
     access_through,
@@ -121,6 +123,21 @@ def _situation(random: Random, call: Call) -> Situation:
     if random.random() < _RARELY:
         focus, lost_tid = None, random.choice((5, 5, 4, None)) if error or call in WITH_A_LOST_FOCUS else None
     return Situation(call, roster, nodes, focus, lost_tid, flags, other_flags, granted, error)
+
+
+def any_marks(random: Random, situation: Situation) -> set[int] | None:
+    """Return the nodes that earlier calls have marked, or None for a mix of super-roots and other nodes.
+
+    No outline covers a marked node below a super-root, which has no mark itself, or a marked focus of modsync.
+    """
+    if situation.roster.nmasters is not None and PfsType.SUPROOT in situation.roster.types:
+        return None  # no PFS has that, and a write there would go beyond the nodes of the marks' model
+    if situation.call == Call.PARENT_OF_A_ROOT:
+        return set()
+    nodes = [i for i, pfs_type in enumerate(situation.roster.types) if pfs_type in (*REPLICAS, *SOFT)]
+    if situation.call == Call.MODSYNC:
+        nodes = [i for i in nodes if i != situation.focus]
+    return set(random.sample(nodes, min(len(nodes), random.choice((0, 0, 1, 1, 1, 2, len(nodes) // 2)))))
 
 
 def situations(seed: int) -> Iterator[Situation]:

@@ -1,5 +1,6 @@
 """Mutation testing of ``votes``, against its properties. A mutant is killed only by a failing run of real code."""
 
+from itertools import chain
 from typing import Final
 
 from hammer2_cluster.original import votes
@@ -9,6 +10,7 @@ from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.engines.smt.source import Refused
+from hammer2_proofs.original.votes import mark_proofs
 from hammer2_proofs.original.votes.comparison import RUNS, first_failure
 from hammer2_proofs.original.votes.obligations import obligations
 from hammer2_proofs.support.options import DEFAULT_SEED
@@ -32,7 +34,7 @@ def result_of(mutant: Mutant) -> MutantResult:
 
 
 def _proved(mutant: Mutant) -> MutantResult:
-    for obligation in obligations():
+    for obligation in chain(mark_proofs.obligations(), obligations()):
         status = discharge(obligation, timeout=QUERY_SECONDS).status
         if status is Status.REFUTED:
             return MutantResult.of(mutant, obligation.name)

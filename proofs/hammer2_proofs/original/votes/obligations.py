@@ -23,12 +23,12 @@ from hammer2_proofs.engines.smt.obligations import (
     discharge,
 )
 from hammer2_proofs.engines.smt.unbounded import UnboundedLifter
-from hammer2_proofs.engines.smt.values import Members, Truth, Undefined, conjunction, contains, equal, truth
+from hammer2_proofs.engines.smt.values import Members, Truth, Undefined, Value, conjunction, contains, equal, truth
 from hammer2_proofs.original.votes import outlines
 from hammer2_proofs.original.votes.abstraction import COUNTS, ON_ONE_SLOT, OVERLAP, Abstraction
 from hammer2_proofs.original.votes.description import described, is_usual
 from hammer2_proofs.original.votes.inputs import any_roster, any_situation, domain, roster_domain
-from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
+from hammer2_proofs.original.votes.lemmas import FOR_REPAIRED_3, LEMMAS, Lemma
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.votes import properties
@@ -38,6 +38,11 @@ from hammer2_spec.original.votes.terms import is_counted, is_possible
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 FAMILY: Final = "operation-votes"
+ONLY_TESTED: Final = (
+    "the new vote before a search or parent, rejoined scans, the marks before a write's last vote, "
+    "and the refusal to replace a soft master"
+)
+"""The changes of ``repaired-3`` to the order of calls, which the outlines lack."""
 SIZES: Final = range(1, MAXCLUSTER + 1)
 SEARCH_SECONDS: Final = 10
 """The CPU time for a counterexample of one size. It can turn undecided into refuted, but never into proved."""
@@ -76,9 +81,9 @@ class _Question(NamedTuple):
     """A condition that the hypotheses must allow."""
 
 
-def obligations(wanted: Wanted = anything) -> Iterator[Obligation]:
+def obligations(wanted: Wanted = anything, *, with_repaired_3: bool = True) -> Iterator[Obligation]:
     """Yield the lemmas, and then the properties by operation."""
-    for lemma in LEMMAS:
+    for lemma in (*LEMMAS, FOR_REPAIRED_3) if with_repaired_3 else LEMMAS:
         needed_for = f"the property {lemma.needed_for.__name__}, among others"
         yield from (replace(obligation, needed_for=needed_for) for obligation in _of_lemma(lemma, wanted))
     for operation in OPERATIONS:
@@ -119,7 +124,7 @@ def counterexample(exactly: Callable[[int], Obligation]) -> str:
     return ""
 
 
-def _confirmed(holds: Callable[[], bool], text: str) -> str:
+def confirmed(holds: Callable[[], bool], text: str) -> str:
     """Return the description of a counterexample, if CPython breaks the rule too or raises."""
     try:
         is_kept = holds()
@@ -128,6 +133,13 @@ def _confirmed(holds: Callable[[], bool], text: str) -> str:
     if is_kept:
         raise NotReproduced(f"the running code keeps the rule that z3 has refuted:\n{text}")
     return text
+
+
+def plain(value: Value) -> object:
+    """Return a value of a counterexample as CPython takes it."""
+    if isinstance(value, votes.View):
+        return votes.View._make(map(plain, value))
+    return {k for k in value.holds if value.holds[k]} if isinstance(value, Members) else value
 
 
 # ---- lemmas
@@ -154,10 +166,9 @@ def _lemma_of_size(lemma: Lemma, name: str, count: int) -> Obligation:
     hypotheses = *roster_domain(count), *ranges, truth(lifter.lift(is_counted, roster))
 
     def reproduce(read: Read) -> str:
-        values = [read(argument) for argument in (roster, *arguments)]
-        plain = [{k for k in x.holds if x.holds[k]} if isinstance(x, Members) else x for x in values]
-        text = f"{lemma.holds.__doc__}\nThe running code breaks that for {', '.join(map(repr, plain))}"
-        return _confirmed(lambda: lemma.holds(*plain), text)
+        values = [plain(read(argument)) for argument in (roster, *arguments)]
+        text = f"{lemma.holds.__doc__}\nThe running code breaks that for {', '.join(map(repr, values))}"
+        return confirmed(lambda: lemma.holds(*values), text)
 
     try:
         goal = conjunction(*lifter.lift_partial(lemma.holds, roster, *arguments))
@@ -234,7 +245,7 @@ def of_size(operation: str, prop: Property, count: int) -> Obligation:
     def reproduce(read: Read) -> str:
         situations: list[Any] = [read(run.situation) for run in claims.runs(prop)]
         text = prop.sentence + "\n" + "\nand in the second situation: ".join(map(described, situations))
-        return _confirmed(lambda: prop.holds(*(part for s in situations for part in (s, replay(s)))), text)
+        return confirmed(lambda: prop.holds(*(part for s in situations for part in (s, replay(s)))), text)
 
     given = *hypotheses, *ranges, truth(Lifter().lift(is_counted, any_roster(count)))
     search = Obligation(prop.holds.__name__, given, goal, reproduce, z3_options=MOSTLY_BOOLEAN)

@@ -1,7 +1,8 @@
 """Outlines of the repaired operations: their calls of the running decisions, in order, without objects and waits.
 
 An outline neither counts nor chooses. It only passes values from the nodes to ``resolve`` and ``votes``. That the real
-operation passes the same values is tested by ``comparison``, and is not proved.
+operation passes the same values is tested by ``comparison``, and is not proved. The order is that of ``repaired-2``,
+and ``marked_runs`` relates ``repaired-3`` to it.
 
 An operation first waits until the votes of its clusters are known. If they are not, it goes on only at its deadline,
 and after that it hears nothing from any node. ``in_time`` is false then.
@@ -70,7 +71,8 @@ def _unusable(members: tuple[Member, ...]) -> set[int]:
     return {i for i, member in enumerate(members) if not member.held or member.error != 0}
 
 
-def _given(s: Situation) -> View:
+def given(s: Situation) -> View:
+    """membership.view_of, of the given cluster."""
     return _view(s.roster, _members(s), s.flags, tid_of_the_focus(s))
 
 
@@ -159,7 +161,7 @@ def lock(s: Situation) -> Result:
 
 def search(s: Situation) -> Result:
     """lookups.lookup and lookups.next."""
-    parents = _given(s)
+    parents = given(s)
     in_time = is_known(parents)
     readable = usable_members(parents, CLUSTER_RDOK)
     asked = _asked(_others(s)) if s.call == Call.NEXT else readable
@@ -225,7 +227,7 @@ def _begun(cluster: View, granted: int, able: set[int], under: set[int], in_time
 
 def write(s: Situation) -> Result:
     """modifying.modify and resize, and topology.rename and delete."""
-    cluster, parents = _given(s), _second(s, s.roster)
+    cluster, parents = given(s), _second(s, s.roster)
     able, under = usable_members(cluster, CLUSTER_WROK), writable_parents(parents)
     in_time = is_known(cluster) and (s.call == Call.MODIFY or is_known(parents))
     begun = _begun(cluster, s.flags, able, able, in_time)
@@ -237,7 +239,7 @@ def write(s: Situation) -> Result:
 
 def modsync(s: Situation) -> Result:
     """modifying.modsync."""
-    cluster, focus = _given(s), s.focus
+    cluster, focus = given(s), s.focus
     if needs_a_new_vote(s):  # FrontEnd.known
         verdict = _vote(s.roster, cluster.slots, s.flags)
         cluster, focus = cluster._replace(flags=verdict.flags), verdict.focus
@@ -251,7 +253,7 @@ def modsync(s: Situation) -> Result:
 
 def create(s: Situation) -> Result:
     """topology.create, of a new element and of a supplied one."""
-    parents, supplied = _given(s), _second(s, s.roster)
+    parents, supplied = given(s), _second(s, s.roster)
     able, under = usable_members(supplied, CLUSTER_WROK), writable_parents(parents)
     members = tuple(node.other if s.call == Call.ATTACH else Member(False, False, 0, 0) for node in s.nodes)
     begun = _begun(_view(s.roster, members, ClusterFlag.LOCKED, None), s.flags, under, under, is_known(parents))
@@ -262,7 +264,7 @@ def create(s: Situation) -> Result:
 
 def snapshot(s: Situation) -> Result:
     """snapshot.snapshot_on_every_node."""
-    cluster = _given(s)
+    cluster = given(s)
     able, under = usable_members(cluster, CLUSTER_WROK), writable_parents(_second(s, super_roots(s)))
     begun = _begun(cluster, s.granted & s.flags, able, under, is_known(cluster))
     return _ended(s, begun, _members(s), _unusable(_members(s)) | _unusable(_others(s)), s.focus)
@@ -307,13 +309,13 @@ def _ended(s: Situation, begun: Write, members: tuple[Member, ...], unable: set[
 def load(s: Situation) -> Result:
     """data.load_async."""
     modified = {i for i, slot in enumerate(given_slots(s)) if slot.present and s.nodes[i].modified}
-    valid = sources(_given(s), modified, REPAIRED_2)
+    valid = sources(given(s), modified, REPAIRED_2)
     return Result(End.SERVED if valid else End.REFUSED, _sound(given_slots(s)), s.focus, s.flags & ACCESS, valid, True)
 
 
 def compare(s: Situation) -> Result:
     """locking.resolve, and FrontEnd.decided."""
-    cluster = _given(s)
+    cluster = given(s)
     verdict = _vote(s.roster, cluster.slots, s.flags)
     result = _result(s.roster, cluster.slots, verdict, None)
     if result.focus is None or result.end != End.SERVED:

@@ -5,7 +5,7 @@ The operation's own contracts are off: a situation may break its preconditions, 
 
 from collections.abc import Callable, Sequence
 from inspect import iscoroutine, unwrap
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import as_of, data, locking, lookups, modifying, snapshot, topology
@@ -13,17 +13,30 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.votes.scripted import Chains, Client
 from hammer2_spec.original.decision.configuration import ABSENT
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
 from hammer2_spec.original.votes.terms import ACCESS, SEARCHES
-from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, ChainFlag, PfsType
+from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, KEY_MAX, ChainFlag, PfsType
 
 _WITH_ANOTHER_RESULT: Final = (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CREATE, Call.ATTACH)
 """The calls whose result is not the given cluster."""
+_EDIT: Final = b"\x01" * INODE_BYTES
 
 
-def replay(situation: Situation) -> Result:
+class Aftermath(NamedTuple):
+    """The nodes once they have all caught up with a call."""
+
+    whole: set[int]
+    damaged: set[int]
+    late: set[int]
+    """Those of the above that took their step after the call had returned."""
+    disconnected: set[int]
+    marked: set[int]
+
+
+def replay(situation: Situation, marked: set[int] | None = None) -> Result:
     """Return the result of the real operation. Raises whatever that raises."""
-    return _Replay(situation).result()
+    return Replay(situation, marked).result()
 
 
 def observable(result: Result, call: int) -> Result:
@@ -35,13 +48,16 @@ def observable(result: Result, call: int) -> Result:
     return result._replace(members=(ABSENT,) * len(result.members), focus=None, flags=0)
 
 
-class _Replay:
+class Replay:
     """One run, with the two clusters of its situation."""
 
-    def __init__(self, situation: Situation) -> None:
+    def __init__(self, situation: Situation, marked: set[int] | None) -> None:
+        """marked: the marked nodes of a run under ``repaired-3``, or None for a run under ``repaired-2``."""
         self._situation = situation
         self._chains = Chains(situation)
-        self._on = Client(self._chains)
+        self._on = Client(self._chains, REPAIRED_2 if marked is None else REPAIRED_3)
+        self.marked = set() if self._chains.pfs is None else self._chains.pfs.behind
+        self.marked.update(marked or ())
         self._given = self._cluster([node.member for node in situation.nodes], situation.flags)
         self._second = self._cluster([node.other for node in situation.nodes], situation.other_flags)
         self._given.error = situation.error
@@ -50,6 +66,7 @@ class _Replay:
             self._given.focus = self._given.array[situation.focus].chain
         if situation.lost_tid is not None:
             self._given.lost_focus = self._chains.chain(0, situation.lost_tid)
+        self._first_held = self._held()
 
     def _cluster(self, members: Sequence[Member], flags: int) -> Cluster:
         cluster = self._chains.kmalloc()
@@ -97,6 +114,14 @@ class _Replay:
                 return self._cache()
         return self._write()
 
+    def aftermath(self) -> Aftermath:
+        """Let the late nodes catch up, after ``result``."""
+        chains = self._chains
+        in_time = chains.used | chains.damaged
+        self._on.let_all_catch_up()
+        whole = self._with_the_edit() if self._situation.call == Call.MODSYNC else chains.used
+        return Aftermath(whole, chains.damaged, (whole | chains.damaged) - in_time, self._on.disconnected, self.marked)
+
     def _observed(self, cluster: Cluster, end: End, *, is_decided: bool) -> Result:
         slots = locking.slots_of(self._on, cluster, len(self._situation.nodes))
         members = tuple(ABSENT if slot.error else slot for slot in slots)
@@ -114,7 +139,8 @@ class _Replay:
         if self._situation.call == Call.LOOKUP:
             found, _ = self._call(lookups.lookup, self._given, 0, 0, 0, 0)
         else:
-            found, _ = self._call(lookups.next, self._given, self._second, 0, 0, 0, 0)
+            found, _ = self._call(lookups.next, self._given, self._second, 0, 0, KEY_MAX, 0)
+        self._chains.used -= self.marked  # a late member on a marked node may search, but abstains
         if found is not None:
             return self._read(found, found.error)
         # After the search's vote has had a winner, the parent's own vote may still take its access.
@@ -187,11 +213,13 @@ class _Replay:
         return error, supplied or self._chains.newest
 
     def _modsync(self) -> int:
-        held = self._held()
-        for i, chain in held:
+        for i, chain in self._held():
             chain.flags = 0 if self._situation.nodes[i].fails else ChainFlag.MODIFIED
         edited = locking.focus_of(self._given)
-        edited.flags, edited.data = ChainFlag.MODIFIED, bytearray(b"\x01" * INODE_BYTES)
+        edited.flags, edited.data = ChainFlag.MODIFIED, bytearray(_EDIT)
         error: int = self._call(modifying.modsync, self._given)
-        self._chains.used = {i for i, chain in held if chain.data == edited.data} - self._on.disconnected
+        self._chains.used = self._with_the_edit()
         return error
+
+    def _with_the_edit(self) -> set[int]:
+        return {i for i, chain in self._first_held if chain.data == _EDIT} - self._on.disconnected

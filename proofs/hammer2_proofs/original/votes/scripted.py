@@ -11,6 +11,7 @@ from hammer2_cluster.original.runner import Answer, Step
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Errand, Node
 from hammer2_cluster.runners.nodes import Gone, Nodes
+from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.original.votes.situation import Call, Situation
 from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefFlag, BrefType, ChainFlag, ClusterFlag, Error, PfsType
 
@@ -21,6 +22,7 @@ class Chains:
     def __init__(self, situation: Situation) -> None:
         self.situation = situation
         self.used: set[int] = set()
+        self.damaged: set[int] = set()
         types, nmasters = situation.roster
         self.pfs = None if nmasters is None else Pfs(0, types + (PfsType.NONE,) * (MAXCLUSTER - len(types)), nmasters)
         self._ids = count(1)
@@ -62,7 +64,7 @@ class Chains:
             return True
         if not script.fails:
             chain.error = script.error
-            self.used |= set() if script.error else {node}
+            (self.damaged if script.error else self.used).add(node)
         return not script.fails
 
     # ---- the calls that the votes depend on
@@ -148,11 +150,12 @@ class Client(FrontEnd):
     It never suspends: where it would wait for more, its deadline passes.
     """
 
-    def __init__(self, chains: Chains) -> None:
+    def __init__(self, chains: Chains, semantics: Semantics) -> None:
         self._script = chains.situation.nodes
         self._used = chains.used
         self._queues = [Node(number, self._reply) for number in range(len(self._script))]
-        super().__init__("client", Nodes(self._queues, self._disconnect, lambda _: None), cast("ChainLayer", chains))
+        nodes = Nodes(self._queues, self._disconnect, lambda _: None)
+        super().__init__("client", nodes, cast("ChainLayer", chains), semantics)
         self._compares = chains.situation.call == Call.COMPARE
         self._nodes_reply = False
         self._is_overdue = False
@@ -160,6 +163,7 @@ class Client(FrontEnd):
         self.is_in_time = True
         """Whether the votes of the call's clusters were known before it sent its step."""
         self.resolved: list[Cluster] = []
+        """The clusters that the call has resolved after its step."""
         self.has_waited_for_answers = False
         self.undecided: list[Cluster] = []
         """The clusters whose vote the call has waited for in vain, after its step."""
@@ -179,6 +183,12 @@ class Client(FrontEnd):
                 if script.disconnects:
                     self._disconnect(number)
         self._run_nodes()
+
+    def let_all_catch_up(self) -> None:
+        """Run the steps that are still queued after the call."""
+        for queue in self._queues:
+            while queue.carry_on():
+                pass
 
     def _run_nodes(self) -> None:
         for queue, script in zip(self._queues, self._script, strict=True):
@@ -217,7 +227,8 @@ class Client(FrontEnd):
 
     def decided(self, cluster: Cluster) -> None:
         """Compare late members only if that is the call. For the others, one that leaves is like a disconnect."""
-        self.resolved.append(cluster)
+        if self._has_asked:
+            self.resolved.append(cluster)
         if self._compares:
             super().decided(cluster)
 

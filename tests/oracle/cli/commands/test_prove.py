@@ -332,6 +332,15 @@ def test_a_proof_of_the_operations_never_passes_for_one_with_fewer_repairs():
         assert any("repaired-2" in restriction["what"] for restriction in report["restrictions"])
 
 
+@pytest.mark.slow
+def test_a_pass_under_repaired_3_names_what_is_only_modelled_or_tested():
+    names = "node-marks: resync", "operation-votes: lock: the_focus_is_the_best_member"
+    report = json_report("--semantics", "repaired-3", *names)
+    assert report["status"] == 0
+    for limit in "only modelled", "only tested under repaired-3":
+        assert any(limit in restriction["what"] for restriction in report["restrictions"])
+
+
 @pytest.mark.parametrize(
     ("name", "assumed"),
     [

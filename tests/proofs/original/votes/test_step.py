@@ -1,5 +1,6 @@
 """The step `votes`: its random runs of the real operations, and its verdicts."""
 
+import re
 from collections import Counter
 from itertools import islice
 from pathlib import Path
@@ -37,13 +38,30 @@ def test_the_step_fails_on_a_bug_that_needs_a_large_cluster(name):
     with BUGS[name].injected():
         result = CliRunner().invoke(step.main)
     assert result.exit_code == 1
-    assert "votes, repaired-2: violated: " in result.stdout
+    assert re.search("votes, repaired-[23]: violated: ", result.stdout)
+
+
+@pytest.mark.parametrize(
+    ("function", "old", "new", "call"),
+    [
+        ("locking:error_of", "Error.INCOMPLETE", "0", Call.LOCK),
+        ("membership:heed_marks", "on.semantics.marked_nodes", "False", Call.LOOKUP),
+        ("searches:advance_members", "on.semantics.rejoined_scans", "False", Call.NEXT),
+        ("writes:mark_nodes", "if write.progress:", "if False:", Call.MODIFY),
+    ],
+    ids=["a mark is no error", "no new vote", "no member rejoins", "a write marks nobody"],
+)
+@pytest.mark.slow
+def test_the_runs_find_a_bug_that_needs_repaired_3(function, old, new, call):
+    runs = (run for run in islice(comparison.random_runs(DEFAULT_SEED), step.RUNS) if run.situation.call == call)
+    with injected(Edit(f"hammer2_cluster.original.{function}", old, new)):
+        assert next(filter(None, map(comparison.failure_in, runs))).repairs == "repaired-3"
 
 
 def test_a_wrong_outline_is_found_with_few_nodes():
     with injected(Edit("hammer2_proofs.original.votes.outlines:_resolved", "wanted", "None")):
-        failure = first_failure(step.RUNS, DEFAULT_SEED)
-    assert failure.rule == OUTLINE
+        failures = map(comparison.failure_in, islice(comparison.random_runs(DEFAULT_SEED), step.RUNS))
+        failure = next(each for each in failures if each and each.rule == OUTLINE)  # some runs differ only in arguments
     assert failure.run.count("  node ") == 2
 
 
@@ -52,7 +70,7 @@ def test_a_wrong_outline_is_found_with_few_nodes():
     [
         ("_ended", "verdict.error", "0", "write_error"),
         ("_ended", "verdict.flags", "verdict.flags & ACCESS", "write_error"),
-        ("load", "_given(s)", "_given(s)._replace(flags=s.flags & ACCESS)", "sources"),
+        ("load", "given(s)", "given(s)._replace(flags=s.flags & ACCESS)", "sources"),
     ],
 )
 @pytest.mark.slow
