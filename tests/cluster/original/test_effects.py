@@ -21,7 +21,7 @@ from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Script
 from hammer2_spec.original.effects.entry import Entry
-from hammer2_spec.original.semantics import REPAIRED_2, SEED
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, SEED
 
 BUGS = read_bugs(Path(__file__).with_name("effect_bugs.toml"))
 PACKAGE = "hammer2_spec.original.effects."
@@ -58,14 +58,15 @@ def run(program, world, script, semantics=REPAIRED_2):
 def test_a_bug_breaks_its_rule(rule):
     program, world, *answers = BUGS[rule].check.split("; ")
     picks = list(map(int, answers))
-    run(program, world, Script(picks))
+    semantics = REPAIRED_3 if "success_marks" in rule else REPAIRED_2  # the older rules must still apply to the store
+    run(program, world, Script(picks), semantics)
     words = rule.partition(".")[2].replace("_", " ")
     with (
         only(rule),
         BUGS[rule].injected(with_contracts=True),
         pytest.raises(Violation, match=f"failed to ensure: {words}; violated after"),
     ):
-        run(program, world, Script(picks))
+        run(program, world, Script(picks), semantics)
 
 
 def test_a_void_function_of_the_original_may_return_no_error():

@@ -11,7 +11,8 @@ from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe,
 def test_bases_have_no_repair_and_every_repair() -> None:
     assert not any(parse("seed"))
     assert parse("repaired") == Semantics(*[True] * 43), "a released set never changes"
-    assert all(parse("repaired-2"))
+    assert parse("repaired-2") == Semantics(*[True] * 46)
+    assert all(parse("repaired-3"))
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@
 
 A "bad" answer is a fault, or any other answer but the usual one. MAX_BAD limits the bad answers in one run. Only one
 in SHARE of the cases gets the full limit; the others get one less. The output lists the cases by their limit.
+Sequences of whole steps follow, with their own bounds. The larger ones need MAX_BAD 2, and no --quick.
 """
 
 # A *program* is a short sequence of cluster operations, a *world* a small initial cluster, and a *case* one program on
@@ -130,15 +131,6 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
     """Run all cases, until a rule is violated. Return 0 if none is and every possible answer was given, else 1."""
     began = time.process_time()
     complete, bounded = Coverage(), Coverage()
-    across = Coverage()
-    for bounds in sequences.QUICK if quick else sequences.FULL:
-        for counterexample in search(bounds.cases(), REPAIRED_3, bounds.most_bad, across):
-            print(counterexample)
-            return 1
-        steps = (
-            f"{counted(len(bounds.cases()), 'sequence')} of {counted(bounds.length, 'step')} and a read of everything"
-        )
-        print(f"{steps}, with up to {bounds.most_bad} bad answers in a run", flush=True)
     by_limit = limits(most_bad, share, quick=quick)
     for limit in sorted(by_limit, key=lambda limit: -1 if limit is None else limit):
         for counterexample in search(by_limit[limit], REPAIRED_3, limit, complete if limit is None else bounded):
@@ -146,6 +138,15 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
             return 1
         answers = "every combination of answers" if limit is None else f"up to {limit} bad answers in a run"
         print(f"{counted(len(by_limit[limit]), 'case')} with {answers}", flush=True)
+    across = Coverage()
+    for bounds in sequences.QUICK if quick or most_bad < MAX_BAD else sequences.FULL:
+        for counterexample in search(bounds.cases(), REPAIRED_3, bounds.most_bad, across):
+            print(counterexample)
+            return 1
+        steps = (
+            f"{counted(len(bounds.cases()), 'sequence')} of {counted(bounds.length, 'step')} and a read of everything"
+        )
+        print(f"{steps}, with up to {bounds.most_bad} bad answers in a run", flush=True)
     for counterexample in extras.counterexamples(bounded):
         print(counterexample)
         return 1

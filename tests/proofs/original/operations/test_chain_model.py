@@ -3,6 +3,8 @@
 import ast
 import inspect
 from collections.abc import Callable, Sequence
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
@@ -12,6 +14,7 @@ from hammer2_cluster.store.tree.chains import at_once
 from hammer2_proofs.original.operations import chain_model as model
 from hammer2_proofs.original.operations.chain_model import (
     QUESTIONS,
+    UNFILLED,
     WRITTEN_BY_OTHERS,
     Misuse,
     Model,
@@ -198,6 +201,32 @@ def the_error_comes_later(node: Node) -> bool:
     return not early and called == [iocb] and iocb.error == Error.IO and iocb.dio is None
 
 
+def after_a_write_error(node: Node, write) -> None:
+    chooser = node.model.chooser
+    failures = {"modify": "write error", "delete": "write error on the parent"}
+    node.model.chooser = SimpleNamespace(
+        choose=lambda question, answers: failures.get(question) or chooser.choose(question, answers)
+    )
+    write()
+
+
+def the_next_lock_reads(byte: int, node: Node) -> bool:
+    after_a_write_error(node, lambda: modify(node, node.lock(node.element)))
+    return state(node.lock(node.element)) == (Error.NONE, True, True) and node.element.data[0] == byte
+
+
+def the_parent_stays_modified_and_unreadable(node: Node) -> bool:
+    after_a_write_error(node, node.delete)
+    return state(node.lock(node.root)) == (Error.IO, False, True)
+
+
+def it_has_the_new_size_and_the_error(node: Node) -> bool:
+    after_a_write_error(
+        node, lambda: at_once(node.model.resize(None, node.lock(node.root), node.lock(node.element), 11, 0))
+    )
+    return (node.element.bytes, node.element.error) == (2048, Error.IO)
+
+
 EFFECTS: dict[tuple[str, str], Callable[[Node], bool]] = {
     ("load", "read error"): a_read_error_leaves_no_data,
     ("load", "wrong check code"): a_wrong_check_code_comes_with_the_data_and_stays,
@@ -222,6 +251,10 @@ EFFECTS: dict[tuple[str, str], Callable[[Node], bool]] = {
     ("getblk", "read error"): the_buffer_is_missing_and_the_callback_learns_it,
     ("getblk", "data, later"): the_buffer_comes_later,
     ("getblk", "read error, later"): the_error_comes_later,
+    ("load after a write error", "the unfilled block"): partial(the_next_lock_reads, UNFILLED),
+    ("load after a write error", "the earlier data"): partial(the_next_lock_reads, 0x11),
+    ("parent after a write error", "as after a failed modify"): the_parent_stays_modified_and_unreadable,
+    ("size after a write error", "the new one"): it_has_the_new_size_and_the_error,
 }
 """The effect of each fault."""
 

@@ -5,15 +5,34 @@ from click.testing import CliRunner
 
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import extras, hypotheses
+from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE
 from hammer2_proofs.original.operations.lateness.__main__ import main
 from hammer2_proofs.original.operations.lateness.schedules import Size, search
+from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.original.operations.search import Coverage
+from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.original.votes.situation import Call
 
 TERMS = "hammer2_spec.original.votes.terms"
 
 
+@pytest.fixture
+def repairs_of_the_store(monkeypatch):
+    """Under repaired-3, a disconnect marks its node, so ``parent`` first replaces a lost focus."""
+    monkeypatch.setattr("hammer2_proofs.original.operations.lateness.schedules.REPAIRED_3", REPAIRED_2)
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("repairs_of_the_store")
+@pytest.mark.parametrize("size", DEFAULT, ids=lambda size: size.name)
+def test_the_repairs_of_the_store_keep_the_hypotheses_and_all_rules_but_that_across_calls(size):
+    with hypotheses.asserting_hypotheses():
+        broken = {result.violation.rule for result in search(size, PROGRAMS) if result.violation}
+    assert broken <= {READS_THE_LAST_WRITE}
+
+
+@pytest.mark.usefixtures("repairs_of_the_store")
 @pytest.mark.parametrize(
     ("edit", "program"),
     [

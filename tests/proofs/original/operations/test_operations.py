@@ -17,7 +17,7 @@ from hammer2_cluster.original import snapshot as snapshots
 from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs
+from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs, set_with
 from hammer2_oracle.operations.kind import KIND, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
@@ -31,8 +31,8 @@ from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, cases, search
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, RESOLVE_REPAIRS, SEED, Semantics
-from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, Resolve
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, REPAIRED_3, RESOLVE_REPAIRS, SEED, Semantics
+from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
 
 ONLY_A_RESULT = {"reported_delete"}
 """Repairs whose smallest counterexample shows only in a result that traces do not record."""
@@ -43,7 +43,7 @@ OPERATION_REPAIRS = [name for name in Semantics._fields if name not in RESOLVE_R
 def test_repaired_operations_obey_all_rules_under_faults() -> None:
     """Run every seventh case. `make verify` runs all, with more faults."""
     coverage = Coverage()
-    assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED_2, 1, coverage)]
+    assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED_3, 1, coverage)]
     assert coverage.runs > 2000
 
 
@@ -88,6 +88,7 @@ def test_unexercised_chain_layer_answer_fails_the_run(
     monkeypatch.setattr(search_module, "QUESTIONS", asked | more)
     monkeypatch.setattr(run_all, "PROGRAMS", {name: PROGRAMS[name] for name in ("climb", "find and lock")})
     monkeypatch.setattr(run_all, "WORLDS", {name: WORLDS[name] for name in ("a master", "two masters")})
+    monkeypatch.setattr(run_all.sequences, "FULL", ())
     assert run_all.main() == injected
     lines = capsys.readouterr().out.splitlines()
     assert [line for line in lines if line.startswith("never")] == [
@@ -106,7 +107,7 @@ def test_stored_counterexample_replays_without_its_repair_and_diverges_with_it(r
     trace = stored()[repair]
     assert trace.id.startswith(next(f"{n} {repair}:" for n, finding in FINDINGS.items() if finding.repair == repair))
     assert check_trace(trace, all_other_repairs(repair)) is None
-    assert (check_trace(trace, REPAIRED_2) is None) == (repair in ONLY_A_RESULT)
+    assert (check_trace(trace, set_with(repair)) is None) == (repair in ONLY_A_RESULT)
 
 
 def locked_top(semantics: Semantics) -> tuple[Client, Cluster]:
@@ -304,34 +305,17 @@ def test_another_client_may_delete_the_next_element_while_a_scan_waits_for_a_loc
         state.scan(by_key=False, nolock=False)
 
 
-def test_modified_member_is_loaded_although_the_focus_missed_the_write(monkeypatch):
-    state = OperationsMachine()
-    state.begin(seed=5106, world="two soft masters", bad=3)
-    state.edit_or_freeze_the_root(snapshot=False)
-    state.open(shared=False)
-    state.lookup(beg=0, nolock=False, stale=None)
-    state.copy()
-    state.edit(byte=0, check=None, grow=False)
-    state.close()
-    load = state.client.load
-    loads = []
-
-    def load_and_record(cluster):
-        load(cluster)
-        loads.append([bool(chain.flags & ChainFlag.MODIFIED) for chain in (cluster.focus, cluster.iocb.chain)])
-
-    monkeypatch.setattr(state.client, "load", load_and_record)
-    state.use_a_copy(noref=False)
-    [(focus_is_modified, loaded_member_is_modified)] = loads
-    assert not focus_is_modified
-    assert loaded_member_is_modified
-    state.teardown()
+def test_a_soft_master_that_has_missed_a_write_is_neither_the_focus_nor_loaded():
+    state = after_a_write_that_node_0_has_missed("two soft masters")
+    state.client.resolve(state.child)
+    state.client.load(state.child)
+    assert state.child.focus.hmp == state.child.iocb.chain.hmp == 1
 
 
-def after_a_write_that_node_0_has_missed():
+def after_a_write_that_node_0_has_missed(world="three masters"):
     """It could not be read then. A second lock has read it since."""
     state = OperationsMachine()
-    state.begin(seed=0, world="three masters", bad=0)
+    state.begin(seed=0, world=world, bad=0)
     state.open(shared=False)
     state.with_faults({"node 0: load": "read error"}).lookup(beg=1, nolock=False, stale=None)
     state.edit(byte=1, grow=False, check=None)
@@ -344,12 +328,13 @@ def test_a_load_from_a_member_that_has_missed_the_last_write_is_reported():
     state = after_a_write_that_node_0_has_missed()
     any_member = Edit("hammer2_cluster.original.votes:sources", "return members & modified", "return members")
     state.client.on = Waiving(state.client.on.chains, REPAIRED_2, [Kind.POSTCONDITION])
-    with injected(any_member), pytest.raises(Violation, match="includes the last write"):
+    with injected(any_member), pytest.raises(Violation, match="returns the last accepted write"):
         state.client.load(state.child)
 
 
-def test_only_the_failure_handling_can_keep_such_a_member_from_the_next_write():
+def test_such_a_member_takes_no_further_write_and_is_not_loaded():
     state = after_a_write_that_node_0_has_missed()
     state.resize(nradix=11)
     state.client.load(state.child)
-    assert state.child.iocb.chain.hmp == 0
+    assert state.child.iocb.chain.data[0x40] == 1
+    assert [chain.bytes for _, chain in state.child.members()] == [1024, 2048, 2048]

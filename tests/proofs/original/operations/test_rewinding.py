@@ -13,7 +13,7 @@ from hammer2_proofs.original.operations.lateness.schedules import Faults, Planne
 from hammer2_proofs.original.operations.lateness.sequential import facts_of
 from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED_3
 
 SMALL = Size("three masters", calls=1, faults=1, kinds=Faults.OF_NODES | Faults.CANCELLATIONS)
 
@@ -40,7 +40,7 @@ def compare(monkeypatch):
     monkeypatch.setattr(LateRun, "abandon", note_ending)
 
     def compare(size, names):
-        sequential = {name: SequentialRuns(PROGRAMS[name], size.world, REPAIRED_2) for name in names}
+        sequential = {name: SequentialRuns(PROGRAMS[name], size.world, REPAIRED_3) for name in names}
         seen = defaultdict(set)
         rewound, extensions = [], []
         for result in search(size, {name: PROGRAMS[name] for name in names}):

@@ -7,12 +7,12 @@ import pytest
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
-from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.search import Script, World
 from hammer2_spec.original.cluster_rules import chains_of
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 from hammer2_spec.vocabulary import KEY_MAX, Error, Lookup
 
+BOTH_WAYS_TO_REJOIN = pytest.mark.parametrize("semantics", [REPAIRED_2, REPAIRED_3], ids=["repaired-2", "repaired-3"])
 SLOW = [Slow(()), *(Slow((node,), pace) for node in range(3) for pace in Pace)]
 
 
@@ -25,13 +25,13 @@ class OneEpisode:
         self.lost_node = self.cancels = self.ends_episode = lambda *_: None
 
 
-def served_keys(slow, keys, damaged, indirect):
+def served_keys(slow, keys, damaged, indirect, semantics):
     """Scan with a second reference, which must follow the members. ``slow`` is None for the sequential runner."""
     world = World((NodeSpec(keys=keys, indirect=indirect),) * 3, 3)
     if slow is None:
-        client = Client(world.specs, 3, REPAIRED_2, Script())
+        client = Client(world.specs, 3, semantics, Script())
     else:
-        client = LateRun(world, REPAIRED_2, OneEpisode(slow))
+        client = LateRun(world, semantics, OneEpisode(slow))
     for node in client.model.nodes:
         for element in node.elements():
             if (node.number, element.bref.key) in damaged:
@@ -59,35 +59,36 @@ def served_keys(slow, keys, damaged, indirect):
         pytest.param((1, 2, 4), True, marks=pytest.mark.long),
     ],
 )
-def test_every_set_of_damaged_elements(slow, keys, indirect):
+@BOTH_WAYS_TO_REJOIN
+def test_every_set_of_damaged_elements(slow, keys, indirect, semantics):
     copies = list(product(range(3), keys))
     for choice in product([False, True], repeat=len(copies)):
         damaged = {copy for copy, is_damaged in zip(copies, choice, strict=True) if is_damaged}
         expected = [key for key in keys if sum((node, key) in damaged for node in range(3)) <= 1]
-        assert served_keys(slow, keys, damaged, indirect) == expected, damaged
+        assert served_keys(slow, keys, damaged, indirect, semantics) == expected, damaged
 
 
-def test_a_member_does_not_start_again_after_the_last_of_all_keys():
+@BOTH_WAYS_TO_REJOIN
+def test_a_member_does_not_start_again_after_the_last_of_all_keys(semantics):
     keys = (1, KEY_MAX)
-    assert served_keys(Slow((2,)), keys, {(0, KEY_MAX)}, indirect=False) == [*keys]
+    assert served_keys(Slow((2,)), keys, {(0, KEY_MAX)}, indirect=False, semantics=semantics) == [*keys]
 
 
-def after_an_unreadable_directory():
+def after_an_unreadable_directory(semantics):
     """Node 1 lacks key 60. Node 0 cannot read its directory until a search ascends."""
-    state = OperationsMachine()
-    state.begin(seed=0, world="three masters, indirect blocks on two", bad=0)
-    state.open(shared=False)
-    state.with_faults({"node 1: create": "no space"}).create(key=60)
-    state.close()
-    state.with_faults({"node 0: load": "wrong check code"}).open(shared=False)
-    return state
+    whole = NodeSpec(keys=(1, 2, 60), indirect=True)
+    client = Client((whole, NodeSpec(), whole), 3, semantics, Script([2]))
+    return client, client.open(client.top())
 
 
-def test_a_member_that_missed_the_start_of_a_scan_has_no_vote_in_next():
-    state = after_an_unreadable_directory()
-    assert (state.client.scan(state.parent), state.parent.error) == ([1, 2], Error.INCOMPLETE)
+@pytest.mark.parametrize(
+    ("semantics", "keys", "error"), [(REPAIRED_2, [1, 2], Error.INCOMPLETE), (REPAIRED_3, [1, 2, 60], 0)]
+)
+def test_a_member_that_missed_the_start_of_a_scan_joins_it_only_under_repaired_3(semantics, keys, error):
+    client, parent = after_an_unreadable_directory(semantics)
+    assert (client.scan(parent), parent.error) == (keys, error)
 
 
 def test_a_scan_by_lookups_counts_that_member_again():
-    state = after_an_unreadable_directory()
-    assert (state.client.scan(state.parent, by_key=True), state.parent.error) == ([1, 2, 60], 0)
+    client, parent = after_an_unreadable_directory(REPAIRED_2)
+    assert (client.scan(parent, by_key=True), parent.error) == ([1, 2, 60], 0)
