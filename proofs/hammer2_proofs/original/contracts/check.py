@@ -139,16 +139,17 @@ def target(name: str, owner: type | None, function: object) -> Target | None:
     """Return a function with its contracts, or None if it has none."""
     if not inspect.isfunction(function) or not (checker := icontract._checkers.find_checker(func=function)):  # noqa: SLF001 - as CrossHair does
         return None
-    _remove_costly_contracts_of_an_operation(checker)
+    _remove_unevaluated_contracts(checker)
     requires = [contract_text(contract) for group in getattr(checker, "__preconditions__", []) for contract in group]
     ensures = [contract_text(contract) for contract in getattr(checker, "__postconditions__", [])]
     return Target(name, owner, function, requires, ensures) if requires or ensures else None
 
 
-def _remove_costly_contracts_of_an_operation(checker: Any) -> None:  # noqa: ANN401 - icontract adds attributes
-    """They need a log of calls, which the symbolic runners lack. So they would count as confirmed without a check."""
+def _remove_unevaluated_contracts(checker: Any) -> None:  # noqa: ANN401 - icontract adds attributes
+    """The symbolic runners lack a log of calls and marks. Contracts that need either must not count as confirmed."""
+    lacking = {COSTLY, "marked_nodes"}
     postconditions = checker.__postconditions__
-    postconditions[:] = [contract for contract in postconditions if COSTLY not in needs_of(contract.condition)]
+    postconditions[:] = [contract for contract in postconditions if lacking.isdisjoint(needs_of(contract.condition))]
 
 
 def functions_of(module: ModuleType, prefix: str) -> Iterator[tuple[str, type | None, object]]:
@@ -300,7 +301,7 @@ def write_list(file: Path, entries: dict[str, Entry]) -> None:
     head = [
         "# The contracts of hammer2_cluster. Written by: python -m hammer2_proofs.original.contracts.check --write",
         "# CrossHair confirms the entries without checked_by on all paths. Edit checked_by to name steps of",
-        "# `make verify`, and test files. The costly contracts of the operations are not counted.",
+        "# `make verify`, and test files. The costly contracts of the operations, and those on marks, are not counted.",
     ]
     lines = [*head, ""]
     for name in [*sorted(confirmed), *sorted(others)]:
