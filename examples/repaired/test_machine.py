@@ -1,6 +1,7 @@
 """One client writes one file while its nodes fail. Hypothesis takes these rules in random orders.
 
 The file holds b"aa" at first, and the writes store b"bb", b"cc" and so on, so that a later content is a greater one.
+Expected results come from these plain values and from the faults so far, and never from the marks.
 """
 
 import accessors
@@ -42,6 +43,7 @@ class Machine(RuleBasedStateMachine):
         self.durable = FIRST_CONTENT  # the last one that must survive a restart
 
     def sound_masters(self):
+        """Return the masters that are in sync, and have had no error under the present lock."""
         return {node for node in self.masters & self.nodes.in_sync if not self.nodes.files[node].error}
 
     def check_result(self, error):

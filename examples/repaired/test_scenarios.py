@@ -6,6 +6,7 @@ import accessors
 import failures
 import locking
 import pytest
+import vote
 import writes
 from memory import Fault
 from test_machine import Machine
@@ -118,3 +119,29 @@ def test_the_masters_do_not_take_over_from_a_failed_soft_master():
     assert writes.modify(machine.nodes, machine.file, flags=0) != 0
     assert machine.file.error
     assert machine.nodes.pfs.behind == {1}
+
+
+def test_an_edit_that_reaches_only_the_focus_stands_and_marks_the_other_masters():
+    machine = Machine([MASTER] * 4)
+    machine.lock()
+    machine.modify(reconnecting=[1, 2])
+    assert machine.nodes.pfs.behind == {1, 2, 3}
+    machine.unlock()
+    machine.heal()
+    assert {disk.content for disk in machine.nodes.disks} == {b"bb"}
+
+
+def test_a_write_keeps_a_sound_focus():
+    machine = Machine()
+    machine.lock()
+    vote.resolve(machine.file, preferred=2)
+    machine.modify(reconnecting=())
+    assert machine.file.focus == 2
+    machine.every_unmarked_node_has_the_last_write()
+
+
+def test_a_cluster_that_can_only_read_refuses_a_write():
+    machine = Machine([MASTER, SOFT_SLAVE])
+    machine.lock()
+    assert writes.modify(machine.nodes, machine.file, flags=0) == Error.INCOMPLETE
+    assert machine.nodes.pfs.behind == set()

@@ -1,10 +1,12 @@
 """The machine and the search of examples/repaired can fail, and the reductions lose no state."""
 
 import importlib
+import os
 import re
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -57,6 +59,22 @@ def test_without_the_marks_the_machine_fails_within_ten_steps(seed, tmp_path):
 @pytest.mark.parametrize("bug", WEAKER_RULES)
 def test_the_search_refutes_a_weaker_rule_within_ten_steps(bug, tmp_path):
     assert 0 < len(failing_steps(tmp_path, bug, "-k", "MMM")) <= 10
+
+
+def test_the_tutorial_loses_a_write(tmp_path):
+    page = (ROOT / "docs/tutorial/first-steps.md").read_text()
+    passing, failing, program = re.findall(r"(?s)```(?:sh|python)\n(.*?)```", page)
+    shutil.copytree(EXAMPLE, tmp_path / "examples/repaired")
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+
+    def run(*command, folder=tmp_path):
+        return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False).stdout
+
+    assert "1 passed" in run("/bin/sh", "-c", passing)
+    assert "lacks the last write, and has no mark" in run("/bin/sh", "-c", failing)
+    program = f"from test_machine import *\n{program}state.unlock(); state.lock(); print(accessors.rdata(state.file))"
+    assert "b'bb'" in run(sys.executable, "-c", program, folder=tmp_path / "examples/repaired")
+    assert "b'aa'" in run(sys.executable, "-c", program, folder=tmp_path / "build/repaired")
 
 
 @pytest.fixture
