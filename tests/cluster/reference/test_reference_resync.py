@@ -166,3 +166,16 @@ def test_a_resync_that_has_stopped_halfway_lets_another_one_end():
         second.rollback()
         assert cluster.resync(2)
         assert cluster.resync(3)
+
+
+@pytest.mark.parametrize("links", [False, True])
+def test_under_repaired_3_a_resynchronized_node_counts_again(links):
+    with ReferenceCluster(3, slaves=1, links=links, semantics="repaired-3") as cluster:
+        for node in range(3):
+            cluster.fail(node)
+            with cluster.lock() as file:
+                file.modify(b"without %d" % node)
+            cluster.reconnect(node)
+            assert cluster.resync(node)
+        assert cluster.resync(3)
+        assert {node.data for node in cluster.nodes} == {b"without 2"}

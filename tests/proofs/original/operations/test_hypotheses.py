@@ -11,16 +11,9 @@ from hammer2_proofs.original.operations.lateness.schedules import Size, search
 from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.original.operations.search import Coverage
-from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.original.votes.situation import Call
 
 TERMS = "hammer2_spec.original.votes.terms"
-
-
-@pytest.fixture
-def repairs_of_the_store(monkeypatch):
-    """Under repaired-3, a disconnect marks its node, so ``parent`` first replaces a lost focus."""
-    monkeypatch.setattr("hammer2_proofs.original.operations.lateness.schedules.REPAIRED_3", REPAIRED_2)
 
 
 @pytest.mark.long
