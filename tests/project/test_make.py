@@ -328,12 +328,14 @@ def test_ci_runs_lint_and_verify_and_test_and_stops_at_the_first_failure(tmp_pat
     shutil.copy(ROOT / ".ci" / "run", tmp_path / ".ci" / "run")
     bin_directory = script(tmp_path / "bin" / "make", 'echo "$1"; test "$1" != "$BAD"').parent
     script(tmp_path / ".venv" / "bin" / "hammer2-cluster", 'echo "$1"; test "$1" != "$BAD"')
+    script(tmp_path / ".venv" / "bin" / "python", 'echo "$2"; test "$2" != "$BAD"')
     for bad, expected in {
-        "": ["lint", "verify-all", "conform", "fuzz-all", "test"],
+        "": ["lint", "verify-all", "conform", "pytest", "fuzz-all", "test"],
         "lint": ["lint"],
         "verify-all": ["lint", "verify-all"],
         "conform": ["lint", "verify-all", "conform"],
-        "test": ["lint", "verify-all", "conform", "fuzz-all", "test"],
+        "pytest": ["lint", "verify-all", "conform", "pytest"],
+        "test": ["lint", "verify-all", "conform", "pytest", "fuzz-all", "test"],
     }.items():
         finished = subprocess.run(
             [tmp_path / ".ci" / "run"],
