@@ -38,6 +38,9 @@ UNREACHABLE: Final[Mapping[tuple[str, bool], Mapping[str, str]]] = {
 
 NO_LATE_NODE: Final = "no node is late in a sequential run"
 UNTOLD: Final = "a trace cannot express that io_getblk failed"
+NO_MARKS: Final = "only marked_nodes follows the progress of a write, or sets a mark"
+NO_SOFT_MASTERS: Final = "only no_soft_fallback lists the soft masters"
+NOT_CANCELLED: Final = "no call is cancelled in a sequential run"
 ONLY_INODES_AND_DATA: Final = "callers edit only inodes and data blocks"
 UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[tuple[str, str, bool], str]]] = {
     (): {
@@ -45,7 +48,8 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ("data", "if unread:", True): UNTOLD,
         ("data", "if unread:", False): UNTOLD,
         ("searches", "if is_focus_late:", True): NO_LATE_NODE,
-        ("membership", "if was is not None:", False): NO_LATE_NODE,
+        ("writes", "        if progress:", True): NOT_CANCELLED,
+        ("writes", "        if progress:", False): NOT_CANCELLED,
         ("snapshot", "while True:", False): "the condition is constant",
         ("snapshot", "if not must_vote_again:", False): NO_LATE_NODE,
         ("locking", "for _ in range(KEY_BITS):", False): "block tables form no cycle",
@@ -72,7 +76,40 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ("locking", "prior = None if cluster.focus is None else FOREIGN", False): "fresh_focus: no focus is kept",
     },
     (("reported_create", True),): {
-        ("topology", "if chain.parent is not None:", False): NO_LATE_NODE,
+        ("topology", "if above is not None:", False): NO_LATE_NODE,
+    },
+    (("reported_create", False),): {
+        ("topology", "if not refused:", False): "only reported_create refuses a creation",
+    },
+    (("marked_nodes", True),): {
+        (
+            "snapshot",
+            "if on.semantics.marked_nodes and error_of(on.semantics, cluster, i, ochain):",
+            True,
+        ): NO_LATE_NODE,
+    },
+    (("marked_nodes", False),): {
+        ("accessors", "i not in marked], change)", False): NO_MARKS,
+        ("topology", "if write.progress and not error:", True): NO_MARKS,
+        ("topology", "if write.progress:", True): NO_MARKS,
+        ("topology", "if progress and chain.parent is None and not above.error:", True): NO_MARKS,
+        ("topology", "chain.parent is None and not above.error:", False): NO_MARKS,
+        ("writes", "if write.progress:", True): NO_MARKS,
+        ("writes", "write.progress else step(i))", True): NO_MARKS,
+        ("writes", "write.progress else insert(i))", True): NO_MARKS,
+    },
+    (("kept_unreadable", True),): {
+        ("ascent", "if block.error and not _covers(block, beg, end):", True): NO_LATE_NODE,
+        ("ascent", "        shared = Resolve.SHARED if flags & Lookup.SHARED else 0", True): NO_LATE_NODE,
+        ("ascent", "        shared = Resolve.SHARED if flags & Lookup.SHARED else 0", False): NO_LATE_NODE,
+        ("lookups", "if not await can_search(on, cparent.array[i], key_beg, key_end, flags):", True): NO_LATE_NODE,
+    },
+    (("rejoined_scans", True),): {("lookups", "is_asked else None", False): NO_LATE_NODE},
+    (("rejoined_scans", False),): {("membership", "if was is not None:", False): NO_LATE_NODE},
+    (("no_soft_fallback", False),): {
+        ("membership", "if soft and set(soft).issubset(failed):", True): NO_SOFT_MASTERS,
+        ("membership", "            for i in range(cluster.nchains):", True): NO_SOFT_MASTERS,
+        ("membership", "            for i in range(cluster.nchains):", False): NO_SOFT_MASTERS,
     },
     (("no_pfs_root", True), ("ranked_soft", True)): {
         ("locking", "if verdict.outcome is not Outcome.OK:", True): "the decision asserts nothing with these repairs",
@@ -98,7 +135,10 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ("membership", "return above is not None and above.error == 0", False): "callers delete only attached chains",
     },
 }
-"""The branches of the operations that no legal call takes, by repairs, then by module, source line and direction."""
+"""The branches of the operations that no legal call takes, by repairs, then by module, source line and direction.
+
+Where a line is ambiguous, a key has it with its indentation, or only from the condition on.
+"""
 
 
 def decision_branches(vectors: Sequence[Vector], semantics: Semantics) -> dict[str, Any]:
@@ -173,7 +213,7 @@ def reasons(ways: Iterable[Way], semantics: Semantics) -> dict[Way, str]:
     return {
         (where, way): known[where.module, text, way]
         for where, way in ways
-        for text in (_line(where), f"{where.kind}: {_line(where)}")
+        for text in _quotations(where)
         if (where.module, text, way) in known
     }
 
@@ -196,8 +236,10 @@ def _lines(module: str) -> list[str]:
     return inspect.getsource(importlib.import_module(f"hammer2_cluster.original.{module}")).splitlines()
 
 
-def _line(where: Place) -> str:
-    return _lines(where.module)[where.line - 1].partition("  #")[0].strip()
+def _quotations(where: Place) -> tuple[str, ...]:
+    """Return the texts by which the table may refer to a place."""
+    line = _lines(where.module)[where.line - 1].partition("  #")[0]
+    return line.strip(), f"{where.kind}: {line.strip()}", line, line[where.column :]
 
 
 def described(where: Place, way: bool) -> str:

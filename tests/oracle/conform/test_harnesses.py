@@ -289,7 +289,8 @@ def test_ci_installs_every_tool_and_then_requires_it(tmp_path: Path) -> None:
         (tmp_path / name).write_text(f"#!/bin/sh\n{command}\n")
         (tmp_path / name).chmod(0o755)
     (clone / ".venv" / "bin").mkdir(parents=True)
-    (clone / ".venv" / "bin" / "hammer2-cluster").symlink_to(shutil.which("true"))
+    for program in ("hammer2-cluster", "python"):
+        (clone / ".venv" / "bin" / program).symlink_to(shutil.which("true"))
     environment = {"PATH": f"{tmp_path}{os.pathsep}{os.environ['PATH']}", "CI": "1"}
     subprocess.run([clone / ".ci" / "run"], env=environment, capture_output=True, check=True)
     needed = {package for packages in toolchain_kit.PACKAGES.values() for package in packages.split()}

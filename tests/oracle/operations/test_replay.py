@@ -21,8 +21,8 @@ from tests.support.paths import ROOT
 
 GOLDEN = ROOT / "data" / "golden" / "traces-public.jsonl.xz"
 EDITS = 2500
-UNRECORDED = {"relocked_lookup"}
-"""Repairs that no public trace exercises."""
+UNRECORDED = {"relocked_lookup", "kept_unreadable", "no_soft_fallback"}
+"""Repairs that no public trace exercises. The last two change only what other repairs do."""
 
 Json: TypeAlias = Any
 

@@ -124,8 +124,8 @@ def test_decisions_and_operations_take_every_branch_that_can_be_taken(directory:
     assert decisions["branches taken"] > 60
     cannot = traces["branches that cannot be taken"]
     left = traces["branches not taken"]
-    assert (len(cannot), left) == (5, [])
-    assert traces["branches taken"] == traces["branches"] - 5 >= 130
+    assert (len(cannot), left) == (10, [])
+    assert traces["branches taken"] == traces["branches"] - 10 >= 130
     assert all(re.fullmatch(r"\w+\.py:\d+:\d+ \w+(: (true|false))?", line) for line in cannot)
 
 

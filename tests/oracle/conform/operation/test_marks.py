@@ -19,7 +19,6 @@ from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.operations.recorder import record_case
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_proofs.original.operations.chain_model import NodeSpec
-from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.original.operations.search import Case, World
 from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 from hammer2_spec.vocabulary import PfsType
@@ -43,9 +42,12 @@ def trace():
     """A write marks two slaves, and the caller then takes one mark away."""
 
     def program(client):
-        PROGRAMS["edit the root"](client)
+        top = client.top()
+        client.lock(top)
+        client.modify(top, 0)
+        client.unlock(top)
         client.model.pfs.behind.remove(1)
-        PROGRAMS["lock"](client)
+        client.drop(top)
 
     slave = NodeSpec(type=PfsType.SLAVE)
     return record_case(Case("", program, "", World((NodeSpec(), slave, slave), 1)), [], REPAIRED_3, "marks")[0]
