@@ -522,9 +522,8 @@ class Reader(Judge):
     def look(self, cluster: Cluster) -> None:
         """Check the accessors on a locked cluster."""
         focus = cluster.focus
-        chains = rules.chains_of(cluster)
-        if self.checks_version_2:
-            chains = [*rules.sound_members(self.on.semantics, cluster).values()]
+        sound = rules.sound_members(self.on.semantics, cluster)
+        chains = [chain for i, chain in cluster.members() if i in sound or not self.checks_version_2]
         perform = self.perform
         demand = self.demand
         demand(focus is not None, "A locked cluster without an error has a focus")

@@ -232,7 +232,7 @@ def programs(length: int, names: Sequence[str] = tuple(STEPS)) -> dict[str, Prog
 class _WithoutContracts(Case):
     def client(self, semantics: Semantics, chooser: Chooser) -> Client:
         caller = Caller(self.world.specs, self.world.nmasters, semantics, chooser)
-        caller.on = Waiving(caller.model, semantics, Kind)
+        caller.on = Waiving(caller.model, semantics, list(Kind))
         return cast("Client", caller)  # these programs take either
 
 
