@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import accessors
 import failures
+import loading
 import locking
 import pytest
 import vote
@@ -145,3 +146,15 @@ def test_a_cluster_that_can_only_read_refuses_a_write():
     machine.lock()
     assert writes.modify(machine.nodes, machine.file, flags=0) == Error.INCOMPLETE
     assert machine.nodes.pfs.behind == set()
+
+
+def test_a_load_takes_no_data_from_chains_that_are_older_than_a_remount():
+    machine = Machine()
+    machine.lock()
+    kept = locking.copy(machine.nodes, machine.file)
+    machine.unlock()
+    machine.resync(0)
+    machine.resync(1)
+    assert loading.sources(kept) == []
+    assert locking.lock(machine.nodes, kept, Resolve.ALWAYS) == Error.INCOMPLETE
+    assert loading.sources(kept) == []

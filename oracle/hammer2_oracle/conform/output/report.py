@@ -397,7 +397,8 @@ def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
         got = value_of(judgement.field, judgement.got, performance.calls)
         yield f"    {judgement.field}: expected {expected}, got {got}"
         if judgement.like:
-            yield f"    this matches {' and '.join(judgement.like)}"
+            older = " of the first set, `repaired`" if "the repaired operations" in judgement.like else ""
+            yield f"    this matches {' and '.join(judgement.like)}{older}"
         yield from (f"    claim: {rule}" for rule in rules(question.op))
 
 

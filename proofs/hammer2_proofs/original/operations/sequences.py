@@ -79,11 +79,19 @@ class _Steps:
         found, _ = self._client.lookup(directory, key, key, flags)
         if found is None:
             raise _Refused
-        try:
+        with self._unlocking(found):
             _require(not found.error)
             yield found
-        finally:
-            self._client.unlock(found)
+
+    @contextmanager
+    def _unlocking(self, cluster: Cluster) -> Iterator[None]:
+        """Make no call after a violation, or after a cancellation, when the runner releases all clusters."""
+        try:
+            yield
+        except _Refused:
+            self._client.unlock(cluster)
+            raise
+        self._client.unlock(cluster)
 
     def _go_to_free_key(self, directory: Cluster, key: int) -> None:
         found, _ = self._client.lookup(directory, key, key)
@@ -99,10 +107,8 @@ class _Steps:
     def _locked_root(self) -> Iterator[Cluster]:
         self.close()
         _require(self._client.lock(self._root))
-        try:
+        with self._unlocking(self._root):
             yield self._root
-        finally:
-            self._client.unlock(self._root)
 
     # ---- the steps
 
