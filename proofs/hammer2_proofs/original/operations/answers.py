@@ -6,7 +6,7 @@ its step. Its place is "node 0: load" for the step's first such question on that
 
 import random
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 from hammer2_proofs.original.operations.chain_model import QUESTIONS
@@ -40,6 +40,8 @@ class NamedAnswers(RandomAnswers):
         self._asked_node: Final = asked_node
         self._asked: Final = Counter[str]()
         self._named: Mapping[str, str] = {}
+        self.unasked: Collection[str] = ()
+        """The questions that get their first answer without a draw, because the run is older than they are."""
         self.faults: Final[list[Faults]] = [{}]
         """The faults that each step has met. The last entry belongs to the present step."""
 
@@ -59,6 +61,8 @@ class NamedAnswers(RandomAnswers):
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
         """See ``Chooser``."""
+        if question in self.unasked:
+            return answers[0]
         first_place = f"node {self._asked_node()}: {question}"
         self._asked[first_place] += 1
         place = _numbered(first_place, self._asked[first_place])

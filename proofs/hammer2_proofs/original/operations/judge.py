@@ -161,7 +161,7 @@ class Judge(ReleasedMethods):
         self.on: Runner = LoggingRunner(CallLog(self.model), semantics, self.model.notes)
         across_calls = {name: getattr(semantics, name) for name in VERSION_3_REPAIRS}
         self.ideal: Final = _Ideal((REPAIRED_2 if self.checks_version_2 else REPAIRED)._replace(**across_calls))
-        self.checks_across_calls: Final = self.checks_version_2 and semantics == self.ideal.semantics
+        self.checks_across_calls = self.checks_version_2 and semantics == self.ideal.semantics
         """Without a repair of repaired-2, a rule of a single call fails, and that names the defect better."""
         self.history: Final = History(self.model, partial(self.demand, False, READS_THE_LAST_WRITE))
         self.mark_rules: Final = MarkRules(self.model) if self.checks_across_calls and semantics.marked_nodes else None

@@ -16,13 +16,14 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 
 from hammer2_cluster.original.objects import Cluster
 from hammer2_proofs.original.operations.answers import Faults, NamedAnswers, simpler_faults
+from hammer2_proofs.original.operations.chain_model import AFTER_A_FAILED_WRITE
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import NullObserver, Observer
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.support.machines import Simplifications, StaleStepError
 from hammer2_proofs.support.shrinking import smaller_numbers
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 from hammer2_spec.vocabulary import KEY_MAX, Lookup, Resolve
 
 Method = TypeVar("Method", bound=Callable[..., None])
@@ -70,13 +71,25 @@ class OperationsMachine(RuleBasedStateMachine):
         self.answers.name(faults)
         return self
 
-    @initialize(seed=st.integers(0, 2**32), world=st.sampled_from(sorted(WORLDS)), bad=st.integers(0, 5))
-    def begin(self, seed: int, world: str, bad: int) -> None:
+    @initialize(
+        seed=st.integers(0, 2**32), world=st.sampled_from(sorted(WORLDS)), bad=st.integers(0, 5), version=st.just(2)
+    )
+    def begin(self, seed: int, world: str, bad: int, version: int = 2) -> None:
+        """Version 1 is for the runs that releases up to 0.9.0 have saved, which need their own repairs and answers.
+
+        Those are runs of repaired-2, so they lack the rule across calls, which that set is known to break (F47).
+        """
+        if version not in (1, 2):
+            raise StaleStepError(f"the machine has no version {version}")
         if world not in WORLDS:
             raise StaleStepError(f"there is no world {world!r}")
         self._world = WORLDS[world]
         self.answers = NamedAnswers(seed, bad, lambda: self.client.model.last_node)
-        self.client = Client(self._world.specs, self._world.nmasters, REPAIRED_3, self.answers)
+        semantics = REPAIRED_2 if version == 1 else REPAIRED_3
+        self.client = Client(self._world.specs, self._world.nmasters, semantics, self.answers)
+        if version == 1:
+            self.answers.unasked = AFTER_A_FAILED_WRITE
+            self.client.checks_across_calls = False
         self.client.observer = self.observer
         self.top = self.client.top()
         self.older = self.client.top(max(1, len(self._world.specs) - 1))

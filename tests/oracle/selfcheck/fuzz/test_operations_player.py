@@ -3,10 +3,11 @@
 import pytest
 
 from hammer2_oracle.selfcheck.fuzz import machines, record
-from hammer2_oracle.selfcheck.fuzz.examples import example_in
+from hammer2_oracle.selfcheck.fuzz.examples import Step, example_in
 from hammer2_oracle.selfcheck.fuzz.failed_runs import play
 from hammer2_oracle.selfcheck.fuzz.player import new_player
 from hammer2_proofs.original.operations.judge import Judge, Violation
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 
 SEEDED = (
     "steps1.eNqlUtFuwyAM_BXkZx7Sae22_EpUIUJMiUpxBERRNu3fR1jaZtPabt0bxsed70wF1KGXsSUXgFcV1LhrHfA3CIgNlJvHouAwkLepgGg"
@@ -46,3 +47,13 @@ def test_a_failure_that_needs_two_faults_in_a_long_run_is_shrunk_to_them(monkeyp
     assert sum(len(step.arguments.get("faults", ())) for step in steps) <= 2
     with pytest.raises(Violation):
         exec(turn.failed.program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.parametrize(("version", "semantics"), [({}, REPAIRED_2), ({"version": 2}, REPAIRED_3)])
+def test_only_a_run_that_an_earlier_release_has_saved_lacks_the_rule_across_calls(version, semantics):
+    player = new_player("operations")
+    player.take(Step("begin", {"seed": 0, "world": "a master", "bad": 0, **version}))
+    player.machine.client.model.nodes[0].elements()[0].parent = None
+    error = play(player, [Step("open", {"shared": False}), Step("scan", {"by_key": False, "nolock": False})]).error
+    assert player.machine.client.on.semantics == semantics
+    assert isinstance(error, Violation) == bool(version)

@@ -7,6 +7,7 @@ from functools import partial
 
 import pytest
 
+from hammer2_cluster.original import topology
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import history, mark_rules, sequences
 from hammer2_proofs.original.operations.caller import Caller
@@ -19,7 +20,7 @@ from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, World, search
 from hammer2_proofs.original.operations.sequences import FIRST, SCAN_IS_SERVED, SECOND, Bounds
 from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, all_but
-from hammer2_spec.vocabulary import KEY_MAX, ClusterFlag, Lookup
+from hammer2_spec.vocabulary import KEY_MAX, BrefType, ClusterFlag, Error, Lookup
 
 THREE, SLAVE, SOFT, TWO_SOFT, _ = sequences.WORLDS
 
@@ -147,6 +148,19 @@ def test_a_write_clears_ssynced_in_its_own_cluster_and_the_next_search_in_the_pa
     assert found.flags & (ClusterFlag.MSYNCED | ClusterFlag.SSYNCED) == ClusterFlag.MSYNCED
     client.lookup(directory, SECOND, SECOND)
     assert not directory.flags & ClusterFlag.SSYNCED
+
+
+def test_a_refused_creation_marks_a_node_whose_directory_it_has_damaged(monkeypatch):
+    client, directory = opened(WORLDS["two masters"])
+
+    async def failing_create(parent, *_):
+        parent.chain.error = Error.IO if parent.chain.hmp == 1 else Error.NONE
+        return Error.IO
+
+    monkeypatch.setattr(client.model, "create", failing_create)
+    error, _ = client.run(topology.create(client.on, None, directory, None, 9, 0, BrefType.DATA, 1024, 0))
+    assert error
+    assert client.model.pfs.behind == {1}
 
 
 # ---- late members
