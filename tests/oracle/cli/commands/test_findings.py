@@ -183,12 +183,14 @@ OPERATION_FINDINGS = [number for number in FINDINGS if number not in DECISION_FI
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("number", [OPERATION_FINDINGS[0], OPERATION_FINDINGS[-1]])
-def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(number: str) -> None:
+@pytest.mark.parametrize(
+    ("number", "base"), [(OPERATION_FINDINGS[0], "repaired-2"), (OPERATION_FINDINGS[-1], "repaired-3")]
+)
+def test_the_run_of_a_finding_can_be_replayed_and_differs_from_the_repaired(number: str, base: str) -> None:
     (command,) = [line.strip()[2:] for line in printed(number).splitlines() if line.strip().startswith("$ ")]
     without = command.partition("--semantics ")[2].split()[0]
-    assert without == f"repaired-2,-{FINDINGS[number].repair}"
-    for semantics, status in ((without, 0), ("repaired-2", 1)):
+    assert without == f"{base},-{FINDINGS[number].repair}"
+    for semantics, status in ((without, 0), (base, 1)):
         asked = command.replace(without, semantics)
         finished = subprocess.run(["/bin/bash", "-c", asked], capture_output=True, text=True, check=False)
         assert (finished.returncode, finished.stderr) == (status, ""), asked
