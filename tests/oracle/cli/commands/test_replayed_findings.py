@@ -30,7 +30,7 @@ def test_a_replay_names_its_defect(number):
         run = RUNS[int(line) - 1] if line else None
         semantics = re.search(r"--semantics \S+", command)[0]
         by_semantics[semantics] = by_semantics.get(semantics, "") + output(command, run)
-        assert " shows" not in output(command.replace(semantics, "--semantics repaired-2"), run)
+        assert " shows" not in output(command.replace(semantics, "--semantics repaired-3"), run)
     assert by_semantics
     assert all(f"{number} shows" in shown for shown in by_semantics.values())
 

@@ -19,7 +19,7 @@ from hammer2_proofs.store.schedules.scenarios import DEEP
 from hammer2_proofs.store.schedules.search import Found
 from hammer2_proofs.store.schedules.soundness import Comparison
 from hammer2_proofs.store.schedules.world import Scenario
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.original.semantics import REPAIRED_2, repairs_of
 from hammer2_spec.store.protocol.state import MECHANISMS
 
 
@@ -141,7 +141,7 @@ def test_undecided_ablation_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> Non
     assert ablation_status(monkeypatch, lambda _: "found") == 0
     assert ablation_status(monkeypatch, lambda repair: "idle" if repair == MECHANISMS[0] else "found") == 0
     assert ablation_status(monkeypatch, lambda _: "idle") == 1, "something must be found"
-    for undecided in (MECHANISMS[0], Semantics._fields[-1]):
+    for undecided in (MECHANISMS[0], repairs_of(REPAIRED_2)[-1]):
         assert ablation_status(monkeypatch, defaultdict(lambda: "found", {undecided: "undecided"}).__getitem__) == 1
 
 
