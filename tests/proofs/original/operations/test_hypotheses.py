@@ -18,7 +18,7 @@ TERMS = "hammer2_spec.original.votes.terms"
 
 @pytest.mark.long
 @pytest.mark.usefixtures("repairs_of_the_store")
-@pytest.mark.parametrize("size", DEFAULT, ids=lambda size: size.name)
+@pytest.mark.parametrize("size", DEFAULT)
 def test_the_repairs_of_the_store_keep_the_hypotheses_and_all_rules_but_that_across_calls(size):
     with hypotheses.asserting_hypotheses():
         broken = {result.violation.rule for result in search(size, PROGRAMS) if result.violation}
