@@ -121,7 +121,9 @@ class LateRun(Caller):
             self._front_end.release_since({})
             self._check_references()
             if self.doing == "snapshot":
-                left = [node.number for node in self.model.nodes if self.model.snapshots_on(node.number)]
+                earlier = sum(call.name == "snapshot" and call.result != FAILED for call in self.calls)
+                able_to_undo = set(range(len(self.model.nodes))) - self.faulty
+                left = [node for node in sorted(able_to_undo) if len(self.model.snapshots_on(node)) > earlier]
                 self.demand(not left, "A snapshot that is cancelled leaves nothing behind", f"nodes {left}")
         else:
             self.end_episode()
