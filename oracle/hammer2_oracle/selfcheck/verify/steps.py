@@ -214,7 +214,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "operations",
         _module("original.operations", "1", "8", "--quick"),
-        30,
+        45,
         about="The repaired operations keep their contracts on small clusters; faults are injected in only 1 of 8 "
         "cases",
         subject=Subject.ORIGINAL,
@@ -379,7 +379,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     _larger("every-small-configuration", 570, _module("original.decision.enumeration", "--deep"))._replace(
         about="resolve agrees with a naive version, for up to 4 nodes"
     ),
-    _larger("operations", 140, _module("original.operations"))._replace(
+    _larger("operations", 440, _module("original.operations"))._replace(
         kind=Kind.EXPLORED, about="Repaired operations keep their contracts under any one fault"
     ),
     _larger("late-nodes", 1270, _module("original.operations.lateness", "--deep")),
