@@ -23,6 +23,13 @@ def write(machine):
     machine.unlock()
 
 
+def kept_cluster(machine):
+    machine.lock()
+    kept = locking.copy(machine.nodes, machine.file)
+    machine.unlock()
+    return kept
+
+
 def decay(nodes, slot):
     nodes.disks[slot] = replace(nodes.disks[slot], has_bad_block=True)
 
@@ -50,9 +57,7 @@ def test_a_resync_changes_nothing_if_every_source_has_a_bad_block(marked):
 
 def test_a_cluster_from_before_a_resync_marks_the_node_again_and_a_new_one_does_not():
     machine = Machine()
-    machine.lock()
-    kept = locking.copy(machine.nodes, machine.file)
-    machine.unlock()
+    kept = kept_cluster(machine)
     machine.resync(0)
 
     assert locking.lock(machine.nodes, kept, Resolve.ALWAYS) == 0
@@ -150,9 +155,7 @@ def test_a_cluster_that_can_only_read_refuses_a_write():
 
 def test_a_load_takes_no_data_from_chains_that_are_older_than_a_remount():
     machine = Machine()
-    machine.lock()
-    kept = locking.copy(machine.nodes, machine.file)
-    machine.unlock()
+    kept = kept_cluster(machine)
     machine.resync(0)
     machine.resync(1)
     assert loading.sources(kept) == []
