@@ -251,7 +251,7 @@ def _perform_all(
             if avoid_assertions and case.asserts:
                 report.tally.not_asked += 1
                 continue
-            judgement = judge_performance(case, examination)
+            judgement = judge_performance(case, examination, report.semantics)
             avoid_assertions |= case.asserts and isinstance(judgement.reply, ProtocolError)
             report.note_operation(judgement)
         tell(report)
@@ -353,7 +353,7 @@ def _repeat_failures(examination: Examination, report: Report) -> None:
 
 def _repeat_case(bad: AnyJudgement, examination: Examination, report: Report) -> AnyJudgement:
     if isinstance(bad, OperationJudgement):
-        return judge_performance(bad.performance, examination)
+        return judge_performance(bad.performance, examination, report.semantics)
     if isinstance(bad, ScenarioJudgement):
         return judge_program(bad.asked, examination, report.guarantees)
     return judge_one(bad.configuration, examination, report.semantics, report.criterion)

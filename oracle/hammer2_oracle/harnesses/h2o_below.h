@@ -331,6 +331,14 @@ void hammer2_chain_setflush(hammer2_trans_t *trans, hammer2_chain_t *chain) {
 
 void hammer2_flush(hammer2_trans_t *trans, hammer2_chain_t *chain) {
     h2o_check_transaction(__func__, trans);
+    if (chain) {
+        h2o_begin_call_on("flushing", chain);
+        h2o_print_key("bref");
+        h2o_print_blockref(&chain->bref);
+        h2o_print_key("data");
+        h2o_print_data((const struct h2o_chain *)chain);
+        h2o_end_call();
+    }
     h2o_begin_call_on("flush", chain);
     h2o_end_call();
 }
@@ -418,13 +426,14 @@ hammer2_key_t hammer2_dirhash(const void *name, size_t name_len) {
 void kern_uuidgen(struct uuid *store, int count) {
     const struct h2o_chain *owner = h2o_owner_of_data(store);
 
-    if (owner == NULL)
-        h2o_fail(__func__, "must write directly into the data of the new chain, because the oracle compares the place");
     h2o_begin_call("uuidgen");
     h2o_print_pointer("chain", &h2o_chains, owner);
     h2o_print_unsigned("offset", owner ? (uintptr_t)store - (uintptr_t)owner->chain.data : 0);
     h2o_print_signed("count", count);
-    memset(store, h2o_int(h2o_get(h2o_end_call(), "byte")), (size_t)count * H2O_UUID_BYTES);
+    int first_byte = h2o_int(h2o_get(h2o_end_call(), "byte"));
+
+    for (int number = 0; number < count; number++)
+        memset((char *)store + number * H2O_UUID_BYTES, first_byte + number, H2O_UUID_BYTES);
 }
 #endif
 
@@ -444,6 +453,12 @@ void hammer2_adjreadcounter(hammer2_blockref_t *bref, size_t bytes) {
     h2o_print_unsigned("bytes", bytes);
     h2o_end_call();
 }
+
+static struct {
+    char token; /* the caller's ptr points here */
+    int pending_reads;
+    int ended_reads;
+} h2o_load;
 
 /* The oracle compares the iocb when the operation ends. Its receiver must already have seen the same values. */
 static inline void h2o_take_iocb(const char *receiver, const hammer2_iocb_t *iocb) {
@@ -469,14 +484,37 @@ void hammer2_io_getblk(hammer2_dev_t *hmp, int64_t data_off, int bytes, hammer2_
     h2o_print_unsigned("bytes", (uint32_t)bytes);
     h2o_print_pointer("cluster", &h2o_clusters, iocb->cluster);
     h2o_end_call();
+    h2o_load.pending_reads++;
 }
 
 static inline void h2o_callback(hammer2_iocb_t *iocb) {
     h2o_take_iocb("the callback", iocb);
-    h2o_begin_call_on("callback", iocb->chain);
-    h2o_print_pointer("cluster", &h2o_clusters, iocb->cluster);
+    if (h2o_load.ended_reads) {
+        h2o_begin_call_on("delivered", iocb->chain);
+        h2o_print_signed("error", iocb->error);
+        h2o_print_bool("ptr_ok", iocb->ptr == &h2o_load.token);
+    } else {
+        h2o_begin_call_on("callback", iocb->chain);
+        h2o_print_pointer("cluster", &h2o_clusters, iocb->cluster);
+    }
     h2o_print_signed("lbase", iocb->lbase);
     h2o_end_call();
+}
+
+/* End each read as the I/O layer does. The port then owns the iocb again, so only the earlier protections remain. */
+static inline void h2o_end_reads(hammer2_iocb_t *iocb, struct h2o_protected *before_the_load) {
+    for (; h2o_load.pending_reads > 0; h2o_load.pending_reads--) {
+        h2o_begin_call("io_done");
+        int error = h2o_int(h2o_get(h2o_end_call(), "error"));
+
+        h2o_last_protected = before_the_load;
+        h2o_load.ended_reads++;
+        if (error)
+            iocb->error = error;
+        else
+            iocb->dio = h2o_allocate(1);
+        iocb->callback(iocb);
+    }
 }
 #endif
 

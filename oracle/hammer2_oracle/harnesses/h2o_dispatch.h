@@ -69,6 +69,19 @@ static inline void h2o_return_found(const hammer2_cluster_t *cluster, hammer2_ke
     h2o_print("}");
 }
 
+static inline void h2o_return_error(int error) {
+    h2o_begin_call("returned");
+    h2o_print_signed("error", error);
+    h2o_end_call();
+}
+
+/* For the six operations that are void in the original, and return an error when repaired. */
+#ifdef H2O_RETURNS_ERRORS
+#define H2O_CALL_VOID(call) h2o_return_error(call)
+#else
+#define H2O_CALL_VOID(call) call
+#endif
+
 /* ---- The operations that take more than one statement */
 
 #if H2O_HAS(H2O_BREF)
@@ -131,8 +144,8 @@ static inline void h2o_perform_rename(void) {
         bref->keybits = (uint8_t)h2o_int(h2o_get(new_key, "keybits"));
         H2O_PROTECT("the blockref with the new key", *bref);
     }
-    hammer2_cluster_rename(&h2o_transaction, bref, h2o_cluster_argument("cparent"), h2o_cluster_argument("cluster"),
-                           h2o_int_argument("flags"));
+    H2O_CALL_VOID(hammer2_cluster_rename(&h2o_transaction, bref, h2o_cluster_argument("cparent"),
+                                         h2o_cluster_argument("cluster"), h2o_int_argument("flags")));
 }
 #endif
 
@@ -152,28 +165,36 @@ static inline void h2o_perform_snapshot(void) {
 
 #if H2O_HAS(H2O_LOAD_ASYNC)
 static inline void h2o_perform_load_async(void) {
-    static char token;
     hammer2_cluster_t *cluster = h2o_cluster_argument("cluster");
 
-    token = (char)H2O_GARBAGE;
-    H2O_PROTECT("the memory behind ptr", token);
+    h2o_load.pending_reads = h2o_load.ended_reads = 0;
+    h2o_load.token = (char)H2O_GARBAGE;
+    H2O_PROTECT("the memory behind ptr", h2o_load.token);
     if (cluster) { /* an earlier read has left its values */
         cluster->iocb.dio = h2o_allocate(1);
         cluster->iocb.lbase = H2O_GARBAGE;
         cluster->iocb.flags = H2O_GARBAGE;
         cluster->iocb.error = H2O_GARBAGE;
     }
-    hammer2_cluster_load_async(cluster, h2o_callback, &token);
+#ifdef H2O_ENDS_READS
+    struct h2o_protected *before_the_load = h2o_last_protected;
+#endif
+    hammer2_cluster_load_async(cluster, h2o_callback, &h2o_load.token);
+    hammer2_iocb_t on_return = cluster->iocb;
+
+#ifdef H2O_ENDS_READS
+    h2o_end_reads(&cluster->iocb, before_the_load);
+#endif
     h2o_begin_result();
     h2o_print("{");
-    h2o_print_pointer("chain", &h2o_chains, cluster->iocb.chain);
-    h2o_print_signed("lbase", cluster->iocb.lbase);
-    h2o_print_unsigned("flags", cluster->iocb.flags);
-    h2o_print_signed("error", cluster->iocb.error);
-    h2o_print_bool("dio_null", cluster->iocb.dio == NULL);
-    h2o_print_pointer("cluster", &h2o_clusters, cluster->iocb.cluster);
-    h2o_print_bool("ptr_ok", cluster->iocb.ptr == &token);
-    h2o_print_bool("callback_ok", cluster->iocb.callback == h2o_callback);
+    h2o_print_pointer("chain", &h2o_chains, on_return.chain);
+    h2o_print_signed("lbase", on_return.lbase);
+    h2o_print_unsigned("flags", on_return.flags);
+    h2o_print_signed("error", on_return.error);
+    h2o_print_bool("dio_null", on_return.dio == NULL);
+    h2o_print_pointer("cluster", &h2o_clusters, on_return.cluster);
+    h2o_print_bool("ptr_ok", on_return.ptr == &h2o_load.token);
+    h2o_print_bool("callback_ok", on_return.callback == h2o_callback);
     h2o_print("}");
 }
 #endif
@@ -270,7 +291,7 @@ static inline void h2o_perform(unsigned long long operation) {
 #endif
 #if H2O_HAS(H2O_LOCK)
     case H2O_LOCK:
-        hammer2_cluster_lock(h2o_cluster_argument("cluster"), h2o_int_argument("how"));
+        H2O_CALL_VOID(hammer2_cluster_lock(h2o_cluster_argument("cluster"), h2o_int_argument("how")));
         break;
 #endif
 #if H2O_HAS(H2O_UNLOCK)
@@ -285,13 +306,15 @@ static inline void h2o_perform(unsigned long long operation) {
 #endif
 #if H2O_HAS(H2O_RESIZE)
     case H2O_RESIZE:
-        hammer2_cluster_resize(&h2o_transaction, h2o_argument(&h2o_inodes, "ip"), h2o_cluster_argument("cparent"),
-                               h2o_cluster_argument("cluster"), h2o_int_argument("nradix"), h2o_int_argument("flags"));
+        H2O_CALL_VOID(hammer2_cluster_resize(&h2o_transaction, h2o_argument(&h2o_inodes, "ip"),
+                                             h2o_cluster_argument("cparent"), h2o_cluster_argument("cluster"),
+                                             h2o_int_argument("nradix"), h2o_int_argument("flags")));
         break;
 #endif
 #if H2O_HAS(H2O_MODIFY)
     case H2O_MODIFY:
-        hammer2_cluster_modify(&h2o_transaction, h2o_cluster_argument("cluster"), h2o_int_argument("flags"));
+        H2O_CALL_VOID(
+            hammer2_cluster_modify(&h2o_transaction, h2o_cluster_argument("cluster"), h2o_int_argument("flags")));
         break;
 #endif
 #if H2O_HAS(H2O_MODIFY_IP)
@@ -302,7 +325,7 @@ static inline void h2o_perform(unsigned long long operation) {
 #endif
 #if H2O_HAS(H2O_MODSYNC)
     case H2O_MODSYNC:
-        hammer2_cluster_modsync(h2o_cluster_argument("cluster"));
+        H2O_CALL_VOID(hammer2_cluster_modsync(h2o_cluster_argument("cluster")));
         break;
 #endif
 #if H2O_HAS(H2O_LOOKUP_INIT)
@@ -342,8 +365,8 @@ static inline void h2o_perform(unsigned long long operation) {
 #endif
 #if H2O_HAS(H2O_DELETE)
     case H2O_DELETE:
-        hammer2_cluster_delete(&h2o_transaction, h2o_cluster_argument("cparent"), h2o_cluster_argument("cluster"),
-                               h2o_int_argument("flags"));
+        H2O_CALL_VOID(hammer2_cluster_delete(&h2o_transaction, h2o_cluster_argument("cparent"),
+                                             h2o_cluster_argument("cluster"), h2o_int_argument("flags")));
         break;
 #endif
 #if H2O_HAS(H2O_SNAPSHOT)

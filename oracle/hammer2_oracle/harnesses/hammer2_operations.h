@@ -22,6 +22,11 @@
  * The recommended repairs, "repaired-3", keep marks in the PFS. With your own structures, define H2O_BEHIND as the
  * sample does. A port without marks needs neither the macro nor the member.
  *
+ * A repaired port should define two macros before it includes any of these files. Without them, a pass says less.
+ *
+ *     H2O_RETURNS_ERRORS   lock, resize, modify, modsync, rename and delete return an int, which is checked
+ *     H2O_ENDS_READS       after load_async, the harness ends each read with data or an error, and calls iocb->callback
+ *
  * The port may print: its standard output goes to standard error.
  *
  * SPDX-License-Identifier: BSD-3-Clause

@@ -280,16 +280,22 @@ void hammer2_cluster_ref(hammer2_cluster_t *cluster);
 void hammer2_cluster_drop(hammer2_cluster_t *cluster);
 void hammer2_cluster_wait(hammer2_cluster_t *cluster);
 hammer2_cluster_t *hammer2_cluster_copy(hammer2_cluster_t *cluster);
-void hammer2_cluster_lock(hammer2_cluster_t *cluster, int how);
+#ifdef H2O_RETURNS_ERRORS
+#define H2O_ERROR int
+#else
+#define H2O_ERROR void /* as in the original */
+#endif
+
+H2O_ERROR hammer2_cluster_lock(hammer2_cluster_t *cluster, int how);
 void hammer2_cluster_unlock(hammer2_cluster_t *cluster);
 void hammer2_cluster_resolve(hammer2_cluster_t *cluster);
 
-void hammer2_cluster_resize(hammer2_trans_t *trans, hammer2_inode_t *ip, hammer2_cluster_t *cparent,
-                            hammer2_cluster_t *cluster, int nradix, int flags);
-void hammer2_cluster_modify(hammer2_trans_t *trans, hammer2_cluster_t *cluster, int flags);
+H2O_ERROR hammer2_cluster_resize(hammer2_trans_t *trans, hammer2_inode_t *ip, hammer2_cluster_t *cparent,
+                                 hammer2_cluster_t *cluster, int nradix, int flags);
+H2O_ERROR hammer2_cluster_modify(hammer2_trans_t *trans, hammer2_cluster_t *cluster, int flags);
 hammer2_inode_data_t *hammer2_cluster_modify_ip(hammer2_trans_t *trans, hammer2_inode_t *ip, hammer2_cluster_t *cluster,
                                                 int flags);
-void hammer2_cluster_modsync(hammer2_cluster_t *cluster);
+H2O_ERROR hammer2_cluster_modsync(hammer2_cluster_t *cluster);
 
 hammer2_cluster_t *hammer2_cluster_lookup_init(hammer2_cluster_t *cparent, int flags);
 void hammer2_cluster_lookup_done(hammer2_cluster_t *cparent);
@@ -301,9 +307,10 @@ hammer2_cluster_t *hammer2_cluster_parent(hammer2_cluster_t *cluster);
 
 int hammer2_cluster_create(hammer2_trans_t *trans, hammer2_cluster_t *cparent, hammer2_cluster_t **cluster,
                            hammer2_key_t key, int keybits, int type, size_t bytes, int flags);
-void hammer2_cluster_rename(hammer2_trans_t *trans, hammer2_blockref_t *new_key, hammer2_cluster_t *cparent,
-                            hammer2_cluster_t *cluster, int flags);
-void hammer2_cluster_delete(hammer2_trans_t *trans, hammer2_cluster_t *cparent, hammer2_cluster_t *cluster, int flags);
+H2O_ERROR hammer2_cluster_rename(hammer2_trans_t *trans, hammer2_blockref_t *new_key, hammer2_cluster_t *cparent,
+                                 hammer2_cluster_t *cluster, int flags);
+H2O_ERROR hammer2_cluster_delete(hammer2_trans_t *trans, hammer2_cluster_t *cparent, hammer2_cluster_t *cluster,
+                                 int flags);
 int hammer2_cluster_snapshot(hammer2_trans_t *trans, hammer2_cluster_t *cluster, hammer2_ioc_pfs_t *request);
 
 const hammer2_media_data_t *hammer2_cluster_rdata(hammer2_cluster_t *cluster);

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import ValidationError
 
 from hammer2_oracle.conform.judging import is_real_pfs
-from hammer2_oracle.conform.port.messages import Done, GivenWorld, OperationQuestion
+from hammer2_oracle.conform.port.messages import AskedCall, Done, GivenWorld, OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.operations.trace_references import MAX_DATA, Objects
@@ -50,7 +50,7 @@ class OperationCase(NamedTuple):
         return len(self.question.world.chains), len(self.calls)
 
 
-def is_undefined(expected: Done, calls: Sequence[records.AnyCall]) -> bool:
+def is_undefined(expected: Done, calls: Sequence[AskedCall]) -> bool:
     """Return whether the original asserts, faults, or returns an uninitialized value, so that anything is right."""
     return expected.outcome != OK or _is_uninitialized(expected.result) or any(map(_faults_below, calls))
 
@@ -66,7 +66,7 @@ def with_undefined_values(expected: Done, got: Done) -> Done:
     return got
 
 
-def _faults_below(call: records.AnyCall) -> bool:
+def _faults_below(call: AskedCall) -> bool:
     """Return whether a call hands the chain layer a NULL parent, which the real one dereferences."""
     needs_a_parent = call.__struct_config__.tag in ("chain_create", "chain_rename", "chain_delete")
     return needs_a_parent and getattr(call, "parent", None) is None
@@ -112,5 +112,7 @@ NOTHING: Final[dict[type[records.AnyCall], dict[str, Any]]] = {
     records.Uuidgen: {"byte": 0},
 }
 """The replies to unexpected calls that need a return value."""
+MAX_CALLS: Final = 2_000
+"""An operation that makes more calls counts as endless. The reference needs less than a fifth of these."""
 MAX_LOST: Final = 100
 """The number of calls that are still answered after the first unexpected one."""

@@ -14,12 +14,14 @@ from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.case import (
+    MAX_CALLS,
     MAX_LOST,
     NOTHING,
     OperationCase,
     with_undefined_values,
 )
 from hammer2_oracle.conform.operation.hypotheses import like, normalized_reply
+from hammer2_oracle.conform.operation.notices import Notices
 from hammer2_oracle.conform.operation.states import changes_in, compare_states, compare_values
 from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
@@ -27,6 +29,7 @@ from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWo
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.picture import flag_names
 from hammer2_oracle.operations.recorded import Diverged
+from hammer2_spec.original.semantics import Semantics
 
 OperationReply: TypeAlias = Done | Skipped | Failed | ProtocolError | Diverged
 
@@ -43,6 +46,7 @@ class OperationJudgement(NamedTuple):
     got: Any = None
     like: tuple[str, ...] | None = None
     """The known semantics that would give this reply. None if it agrees or did not finish."""
+    notices: Notices | None = None
 
     @property
     def is_real(self) -> bool:
@@ -141,9 +145,16 @@ class Below:
         """The calls received."""
         self.diverged: Diverged | None = None
         """The first unexpected call."""
+        self.notices: Final = Notices()
+        self._messages = 0
 
     def __call__(self, said: AskedCall) -> dict[str, Any]:
         """Return a call's effects. Raise Diverged after too many unexpected calls."""
+        self._messages += 1
+        if self._messages > len(self.calls) + MAX_CALLS:
+            raise Diverged("outcome", "an end", f"more than {MAX_CALLS:,} calls")
+        if (effects := self.notices.answer(said)) is not None:
+            return effects
         self.said.append(said)
         if self.diverged is None:
             try:
@@ -174,45 +185,56 @@ class Below:
             raise Diverged(f"calls[{self.answered}]", wire_format(self.calls[self.answered]), None)
 
 
-def wire_format(call: records.AnyCall) -> dict[str, Any]:
+def wire_format(call: AskedCall) -> dict[str, Any]:
     """Convert a call to wire format, without its effects."""
     said: dict[str, Any] = msgspec.to_builtins(call)
     said.pop("fx", None)
     return said
 
 
-def judge_performance(performance: OperationCase, examination: Examination) -> OperationJudgement:
-    """Run an operation and check it. Raise GivenUp."""
+def judge_performance(
+    performance: OperationCase, examination: Examination, semantics: Semantics | None = None
+) -> OperationJudgement:
+    """Run an operation and check it. Its notices are checked only with ``semantics``. Raise GivenUp."""
     below = Below(performance.calls)
-    return judged(performance, examination.perform(performance.question, below), below)
+    return judged(performance, examination.perform(performance.question, below), below, semantics)
 
 
-def judged(performance: OperationCase, reply: OperationReply, below: Below) -> OperationJudgement:
+def judged(
+    performance: OperationCase, reply: OperationReply, below: Below, semantics: Semantics | None = None
+) -> OperationJudgement:
     """Check an operation's reply and the calls that ``below`` received."""
-    said = reply
+    said: OperationReply | None = reply
     reply = below.diverged or reply  # an unexpected call takes precedence
     if isinstance(reply, Skipped):
         return OperationJudgement(performance, reply, CaseResult.SKIPPED)
     if isinstance(reply, Done):
         try:
             compare_reply(performance, reply, below)
+            said = None  # a later difference is in the notices, which ``like`` does not predict
+            if semantics is not None:
+                below.notices.compare(performance, semantics)
         except Diverged as at:
             reply = at
         else:
-            return OperationJudgement(performance, reply, CaseResult.AGREES)
+            return OperationJudgement(
+                performance, reply, CaseResult.AGREES, notices=below.notices if semantics else None
+            )
     if performance.asserts:
         return OperationJudgement(performance, reply, CaseResult.UNDEFINED)
     if isinstance(reply, Diverged):
         matching = _matching_semantics(performance, said, below)
         return OperationJudgement(
-            performance, reply, CaseResult.DIFFERS, reply.field, reply.expected, reply.got, matching
+            performance, reply, CaseResult.DIFFERS, reply.field, reply.expected, reply.got, matching, below.notices
         )
     return OperationJudgement(
         performance, reply, CaseResult.FAILED if isinstance(reply, Failed) else CaseResult.MISBEHAVED
     )
 
 
-def _matching_semantics(performance: OperationCase, said: OperationReply, below: Below) -> tuple[str, ...] | None:
+def _matching_semantics(
+    performance: OperationCase, said: OperationReply | None, below: Below
+) -> tuple[str, ...] | None:
     if not isinstance(said, Done):
         return None
     return like(performance, normalized_reply(below.said, said, performance.question.world))

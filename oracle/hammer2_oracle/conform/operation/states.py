@@ -61,12 +61,12 @@ def _change_of_chain(stated: records.ChainChange, before: records.ChainRecord | 
     size = max(INODE_BYTES, (old | new).get("bytes", 0))
     for fields in (old, new):
         if fields.get("data"):
-            fields["data"] = _maximal_runs(fields["data"], size)
+            fields["data"] = maximal_runs(fields["data"], size)
     changed = {name: value for name, value in new.items() if value != old.get(name, UNSET)}
     return records.ChainChange(**changed) if changed or before is None else None
 
 
-def _maximal_runs(runs: records.Runs, size: int) -> records.Runs:
+def maximal_runs(runs: records.Runs, size: int) -> records.Runs:
     """Return the one encoding of the first ``size`` bytes. Memory beyond a chain's size is no part of its state."""
     maximal = []
     for byte, equal_runs in groupby(runs, key=itemgetter(1)):

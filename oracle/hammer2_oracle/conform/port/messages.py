@@ -352,10 +352,41 @@ def _asked(call: type[records.Call]) -> Any:  # noqa: ANN401 - a msgspec type
 
 ASKED: Final[dict[type[records.AnyCall], Any]] = {call: _asked(call) for call in get_args(records.AnyCall)}
 """The wire type of each call."""
+
+
+class Flushing(Message, tag_field="f", tag="flushing"):
+    """Optional, just before each flush: the content that the disk gets."""
+
+    chain: records.Pointer
+    bref: records.BlockrefRecord
+    data: records.Runs | None
+
+
+class Returned(Message, tag_field="f", tag="returned"):
+    """Optional, after an operation that is void in the original: the error that its repair has returned, or 0."""
+
+    error: records.I32
+
+
+class IoDone(Message, tag_field="f", tag="io_done"):
+    """Optional, after load_async has returned: end the oldest pending read. The effects have its error, or 0."""
+
+
+class Delivered(Message, tag_field="f", tag="delivered"):
+    """Takes the place of callback after io_done: the control block that the caller's callback gets."""
+
+    chain: records.Pointer
+    lbase: records.I32
+    error: records.I32
+    ptr_ok: bool
+
+
+Notice: TypeAlias = Flushing | Returned | IoDone | Delivered
+"""The messages that are sent like calls, and that no operation trace has."""
 if TYPE_CHECKING:
-    AskedCall: TypeAlias = records.AnyCall
+    AskedCall: TypeAlias = records.AnyCall | Notice
 else:
-    AskedCall = functools.reduce(operator.or_, ASKED.values())
+    AskedCall = functools.reduce(operator.or_, ASKED.values()) | Notice
 
 
 class Answered(Message):
