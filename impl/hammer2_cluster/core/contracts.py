@@ -29,10 +29,15 @@ COSTLY: Final = "costly"
 
 
 def require(
-    condition: Condition, description: str | None = None, *, needs: Collection[str] = (), costly: bool = False
+    condition: Condition,
+    description: str | None = None,
+    *,
+    needs: Collection[str] = (),
+    costly: bool = False,
+    error: Callable[[], Exception] | None = None,
 ) -> Callable[[Function], Function]:
-    """Declare a precondition."""
-    declare = partial(icontract.require, description=description or _words_of(condition), enabled=True)
+    """Declare a precondition. ``error`` makes the exception to raise in place of a ViolationError."""
+    declare = partial(icontract.require, description=description or _words_of(condition), enabled=True, error=error)
     return _decorator(declare, condition, Kind.PRECONDITION, needs, costly)
 
 

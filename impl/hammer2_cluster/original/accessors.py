@@ -9,7 +9,11 @@ from dataclasses import replace
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import SEQUENTIAL, operation
+from hammer2_cluster.original.contracts import (
+    SEQUENTIAL,
+    operation,
+    requires_a_focus,
+)
 from hammer2_cluster.original.locking import error_of, focus_of
 from hammer2_cluster.original.membership import writable_at_once
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
@@ -62,6 +66,7 @@ def need_resize(cluster: Cluster | None, bytes: int, semantics: Semantics = SEED
     return int(any(chain.bytes != unsigned for chain in _members(deref(cluster), semantics)))
 
 
+@requires_a_focus
 @ensure(effects.the_result_is_the_type_of_the_focus)
 def type(cluster: Cluster | None) -> int:
     """Return the focus's BrefType (L135-139).
@@ -77,6 +82,7 @@ def type(cluster: Cluster | None) -> int:
     return focus_of(cluster).bref.type
 
 
+@requires_a_focus
 @ensure(effects.the_result_is_1_if_the_focus_is_modified)
 def modified(cluster: Cluster | None) -> int:
     """Return 1 if the focus is MODIFIED, else 0 (L141-145).
@@ -92,6 +98,7 @@ def modified(cluster: Cluster | None) -> int:
     return int(bool(focus_of(cluster).flags & ChainFlag.MODIFIED))
 
 
+@requires_a_focus
 @ensure(effects.the_result_is_a_copy_of_the_focused_blockref_without_its_offset)
 def bref(cluster: Cluster | None) -> Blockref:
     """Return a copy of the focus's blockref with the size radix but without the per-node media offset (L147-159).

@@ -13,7 +13,8 @@ from typing import Any, Final
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
-from hammer2_spec.original.effects.entry import Call, Gain
+from hammer2_spec.original.cluster_rules import ChainView
+from hammer2_spec.original.effects.entry import Call, Gain, Search
 from hammer2_spec.vocabulary import Lookup, Resolve
 
 
@@ -42,7 +43,7 @@ class CallLog:
             self.calls, self.gains = [], []
         return hold
 
-    def _note_move(self, previous: Chain | None, parent: ClusterItem) -> None:
+    def _note_move(self, previous: ChainView | None, parent: ClusterItem) -> None:
         if parent.chain is not previous:
             self.gains += [(deref(previous), -1, -1), (deref(parent.chain), 1, 1)]
 
@@ -85,7 +86,7 @@ class CallLog:
     ) -> tuple[Chain | None, int]:
         previous = parent.chain
         result = await self._below.lookup(parent, key_next, key_beg, key_end, flags)
-        self._note_search(previous, parent, (key_beg, key_end, flags), result)
+        self._note_search(parent, Search(key_beg, key_end, flags, deref(previous), None), result)
         return result
 
     async def next(
@@ -94,17 +95,14 @@ class CallLog:
         previous = parent.chain
         result = await self._below.next(parent, chain, key_next, key_beg, key_end, flags)
         self.gains.append((chain, -1, 0 if flags & Lookup.NOLOCK else -1))
-        self._note_search(previous, parent, (key_beg, key_end, flags), result)
+        self._note_search(parent, Search(key_beg, key_end, flags, deref(previous), chain), result)
         return result
 
-    def _note_search(
-        self, previous: Chain | None, parent: ClusterItem, query: tuple[int, int, int], result: tuple[Chain | None, int]
-    ) -> None:
-        _, _, flags = query
+    def _note_search(self, parent: ClusterItem, query: Search, result: tuple[Chain | None, int]) -> None:
         found, _ = result
-        self._note_move(previous, parent)
+        self._note_move(query.start, parent)
         if found is not None:
-            self.gains.append((found, 1, 0 if flags & Lookup.NOLOCK else 1))
+            self.gains.append((found, 1, 0 if query.flags & Lookup.NOLOCK else 1))
         self.calls.append(Call("search", parent, query, deref(parent.chain).error != 0, result))
 
     # ---- modifying
@@ -137,7 +135,7 @@ class CallLog:
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
         await self._below.delete(parent, chain, flags)
         has_failed = chain.parent is not None or parent is None or parent.error != 0
-        self.calls.append(Call("delete", chain, (flags,), has_failed))
+        self.calls.append(Call("delete", chain, (flags,), has_failed, parent))
 
     async def modify(self, chain: Chain, flags: int) -> None:
         await self._below.modify(chain, flags)
@@ -147,8 +145,12 @@ class CallLog:
         await self._below.resize(ip, parent, chain, nradix, flags)
         self.calls.append(Call("resize", chain, (ip, nradix, flags), chain.error != 0))
 
+    def setflush(self, chain: Chain) -> None:
+        self._below.setflush(chain)
+        self.calls.append(Call("setflush", chain))
+
     async def flush(self, chain: Chain) -> None:
-        written = bytes(chain.data or b""), chain.bref.mirror_tid
+        written = bytes(chain.data or b""), chain.bref.mirror_tid, chain.bref.flags
         await self._below.flush(chain)
         self.calls.append(Call("flush", chain, written))
 
@@ -166,9 +168,15 @@ class CallLog:
         ip, cluster, error = await self._below.inode_create(hmp, name, flags)
         if cluster is not None:
             self.calls.append(Call("kmalloc", cluster))
-            self.gains += [(chain, 1, 1) for _, chain in cluster.members()]
+            for _, chain in cluster.members():
+                self.gains.append((chain, 1, 1))
+                self.calls.append(Call("new inode", chain, (bytes(chain.data or b""), chain.bref.flags)))
         self.calls.append(Call("inode_create", hmp, (name, flags), error != 0, cluster and cluster.focus))
         return ip, cluster, error
+
+    def inode_unlock_ex(self, ip: Inode, cluster: Cluster) -> None:
+        self._below.inode_unlock_ex(ip, cluster)
+        self.calls.append(Call("inode_unlock_ex", cluster))
 
     def io_getblk(self, iocb: Iocb) -> None:
         self.calls.append(Call("io_getblk", copy(iocb)))  # at once, because the callback may change the block

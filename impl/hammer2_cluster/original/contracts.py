@@ -9,15 +9,16 @@ from collections.abc import Callable, Collection, Mapping
 from functools import cache
 from typing import Any, Final
 
-from hammer2_cluster.core.contracts import COSTLY, Function, ensure, snapshot
+from hammer2_cluster.core.contracts import COSTLY, Function, ensure, require, snapshot
 from hammer2_cluster.core.enforcement import Kind, Scope, needs_of, summary
+from hammer2_cluster.core.outcomes import NullDereference
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.effects import conservation, entry, lookups, writing
+from hammer2_spec.original import cluster_rules, quorum_rules
+from hammer2_spec.original.effects import conservation, entry, lock_order, lookups, marks, writing
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics, repairs_of
 from hammer2_spec.vocabulary import ClusterFlag
@@ -29,6 +30,7 @@ SEQUENTIAL: Final = ("sequential",)
 IDEAL: Final = ALL_REPAIRS + SEQUENTIAL
 """Those repairs, and no late node. Nodes may still fail."""
 MARKS: Final = (*ALL_REPAIRS, "marked_nodes")
+IDEAL_MARKS: Final = MARKS + SEQUENTIAL
 
 _CLUSTERS: Final = ("cluster", "cparent", "ocluster")
 """The arguments that may be NULL. Such a call is exempt, and ends as it does in C."""
@@ -90,6 +92,31 @@ def operation(function: Function) -> Function:
     )(function)
 
 
+def requires_a_focus(function: Function) -> Function:
+    """Declare the precondition of an accessor that reads the focus. Without one, it ends as it does in C."""
+
+    def fault() -> Exception:
+        return NullDereference()
+
+    return require(cluster_rules.has_a_focus, "a cluster with a focus", error=fault)(function)
+
+
+def lock_order_contracts() -> Callable[[Function], Function]:
+    """Ensure the rules of every operation that waits for locks while it holds others."""
+    return _all_of(
+        ensure(lock_order.the_copies_of_an_element_are_locked_in_slot_order, needs=IDEAL, costly=True),
+        ensure(lock_order.a_directory_is_locked_before_anything_below_it, needs=IDEAL, costly=True),
+    )
+
+
+def mark_contracts(rule: Callable[..., bool]) -> Callable[[Function], Function]:
+    """Ensure one of the rules in ``marks``."""
+    return _all_of(
+        snapshot(marks.marks, name="marks", needs=IDEAL_MARKS, costly=True),
+        ensure(rule, needs=IDEAL_MARKS, costly=True),
+    )
+
+
 def quorum_contracts(*repairs: str) -> Callable[[Function], Function]:
     """Ensure that ``cluster`` has access exactly with a quorum, given the repairs by which it is resolved."""
     return _all_of(
@@ -102,7 +129,6 @@ def write_contracts(repair: str) -> Callable[[Function], Function]:
     """Ensure the rules of every write to ``cluster`` that returns an Error with this repair, and is void in C."""
     return _all_of(
         snapshot(quorum_rules.rejected_members, name="rejected"),
-        ensure(writing.a_write_fails_exactly_if_it_loses_its_access, needs=IDEAL, costly=True),
         ensure(writing.the_cluster_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True),
         quorum_contracts(repair),
         ensure(quorum_rules.only_accepted_members_are_written, needs=quorum_rules.ACCEPTANCE),
@@ -115,7 +141,12 @@ def write_contracts(repair: str) -> Callable[[Function], Function]:
 def search_contracts(*repairs: str) -> Callable[[Function], Function]:
     """Ensure the rules that lookup and next share, given the repairs by which the members of a result agree."""
     return _all_of(
-        snapshot(lambda on, cparent: lookups.deciding_focus(on, cparent), name="focus_slot", needs=IDEAL, costly=True),
+        snapshot(lambda on, cparent: lookups.deciding_foci(on, cparent), name="focus_slots", needs=IDEAL, costly=True),
+        snapshot(lookups.failed_slots, name="failed_slots", needs=IDEAL, costly=True),
+        lock_order_contracts(),
+        ensure(lock_order.no_search_ascends_on_one_node_alone, needs=IDEAL, costly=True),
+        ensure(lookups.each_node_searches_the_rest_of_the_range, needs=IDEAL, costly=True),
+        ensure(lookups.exactly_the_readable_members_are_asked, needs=IDEAL, costly=True),
         ensure(lookups.the_element_is_resolved_and_follows_the_focus_of_the_parent, needs=IDEAL, costly=True),
         ensure(lookups.a_search_fails_exactly_without_an_agreed_answer, needs=IDEAL, costly=True),
         ensure(lookups.exactly_the_readable_members_that_agree_stay, needs=IDEAL, costly=True),

@@ -5,7 +5,12 @@ from collections.abc import Callable
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors, votes
-from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, operation
+from hammer2_cluster.original.contracts import (
+    ALL_REPAIRS,
+    IDEAL,
+    operation,
+    requires_a_focus,
+)
 from hammer2_cluster.original.locking import focus_of
 from hammer2_cluster.original.membership import soft_masters, view_of
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
@@ -17,6 +22,7 @@ from hammer2_spec.original.effects import entry
 from hammer2_spec.vocabulary import ChainFlag, Error
 
 
+@requires_a_focus
 @ensure(effects.the_result_is_the_focus)
 def rdata(cluster: Cluster | None) -> Chain:
     """Return the chain to read data from: the focus (L1265-1269). Its data may be NULL.
@@ -33,6 +39,7 @@ def rdata(cluster: Cluster | None) -> Chain:
     return focus_of(cluster)
 
 
+@requires_a_focus
 @ensure(effects.the_result_is_the_focus)
 @ensure(effects.the_result_is_modified)
 def wdata(cluster: Cluster | None) -> Chain:

@@ -10,7 +10,7 @@ from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
-from hammer2_spec.original.effects import life_cycle, writing
+from hammer2_spec.original.effects import life_cycle, lock_order, writing
 from hammer2_spec.original.effects import locking as effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.original.semantics import Semantics
@@ -117,6 +117,8 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
 @require(rules.is_a_copy, "a cluster that is not an inode's own")
 @require(rules.is_not_locked, "an unlocked cluster")
 @snapshot(life_cycle.refs, name="refs")
+@ensure(lock_order.the_copies_of_an_element_are_locked_in_slot_order, needs=IDEAL, costly=True)
+@ensure(effects.a_lock_fails_only_if_the_members_cannot_serve, needs=IDEAL, costly=True)
 @ensure(effects.each_member_is_locked_in_the_requested_mode, costly=True)
 @ensure(effects.only_a_successful_lock_without_noref_adds_a_reference)
 @ensure(effects.a_locked_cluster_is_resolved, needs=IDEAL, costly=True)

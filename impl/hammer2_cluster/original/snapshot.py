@@ -3,8 +3,16 @@
 from typing import NamedTuple, cast
 
 from hammer2_cluster.core.contracts import ensure, require
+from hammer2_cluster.core.contracts import snapshot as capture
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, SEQUENTIAL, operation, within_a_step
+from hammer2_cluster.original.contracts import (
+    ALL_REPAIRS,
+    IDEAL,
+    SEQUENTIAL,
+    lock_order_contracts,
+    operation,
+    within_a_step,
+)
 from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.locking import error_of, unlock
 from hammer2_cluster.original.lookups import parent
@@ -25,6 +33,7 @@ from hammer2_cluster.original.topology import detach
 from hammer2_cluster.original.writes import begin_snapshot, end_write, write_members
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import snapshot as effects
+from hammer2_spec.original.effects.lookups import deciding_foci
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import BrefFlag, Delete, Error, Insert, OpFlag, PfsSubtype, PfsType
 
@@ -48,12 +57,18 @@ class Ids(NamedTuple):
 
 
 @require(lambda ocluster: rules.is_locked(ocluster), "a locked cluster")
+@capture(effects.writable_roots, name="able", needs=IDEAL, costly=True)
+@capture(lambda on, ocluster: deciding_foci(on, ocluster), name="focus_slots", needs=IDEAL, costly=True)
+@lock_order_contracts()
+@ensure(effects.the_source_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
+@ensure(effects.each_new_inode_is_unlocked, needs=IDEAL, costly=True)
+@ensure(effects.each_snapshot_is_modified_and_keeps_its_other_flags, needs=IDEAL, costly=True)
 @ensure(effects.each_snapshot_has_the_content_and_tid_of_its_own_node, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.each_snapshot_is_the_root_of_a_master_pfs_of_that_name, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.all_snapshots_share_two_new_ids, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.exactly_the_writable_members_have_a_flushed_snapshot, needs=IDEAL, costly=True)
 @ensure(effects.a_failed_snapshot_is_destroyed, needs=IDEAL, costly=True)
-@ensure(effects.a_snapshot_fails_exactly_if_it_loses_its_access, needs=IDEAL, costly=True)
+@ensure(effects.a_snapshot_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
 @ensure(effects.hard_access_has_a_quorum_at_the_focus, needs=[*QUORUM, *SEQUENTIAL, "whole_snapshot"])
 @ensure(effects.a_sound_majority_is_served, needs=[*MAJORITY, *SEQUENTIAL, "whole_snapshot"])
 @ensure(effects.success_leaves_write_access, needs=["whole_snapshot"])

@@ -5,7 +5,14 @@ from dataclasses import replace
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import ALL_REPAIRS, IDEAL, MARKS, operation, write_contracts
+from hammer2_cluster.original.contracts import (
+    ALL_REPAIRS,
+    IDEAL,
+    MARKS,
+    mark_contracts,
+    operation,
+    write_contracts,
+)
 from hammer2_cluster.original.locking import resolve, unlock
 from hammer2_cluster.original.marks import Effect, Progress
 from hammer2_cluster.original.membership import follow, recheck, refusal, takes_writes, writable
@@ -23,8 +30,8 @@ from hammer2_cluster.original.writes import (
 )
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.effects import marks, writing
 from hammer2_spec.original.effects import topology as effects
-from hammer2_spec.original.effects import writing
 from hammer2_spec.original.quorum_rules import ACCEPTANCE, MAJORITY, QUORUM
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Delete, Error
 
@@ -48,13 +55,14 @@ def _cluster_to_create(
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @snapshot(quorum_rules.rejected_children, name="rejected")
 @snapshot(effects.writable_parents, name="able", needs=IDEAL, costly=True)
+@mark_contracts(marks.exactly_the_nodes_that_differ_after_a_creation_are_marked)
 @ensure(effects.the_element_is_resolved_and_follows_the_focus_of_the_parent, needs=IDEAL, costly=True)
 @ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_is_under_the_parent_at_the_key, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.each_writable_member_is_created_as_requested, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.the_result_is_the_supplied_cluster_or_a_new_locked_one, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.a_writable_parent_stays_exactly_if_it_takes_the_element, needs=IDEAL, costly=True)
-@ensure(effects.a_creation_fails_only_if_it_loses_its_access, needs=IDEAL, costly=True)
+@ensure(effects.a_creation_fails_only_if_too_few_members_take_it, needs=IDEAL, costly=True)
 @ensure(effects.a_failed_creation_is_undone, needs=IDEAL, costly=True)
 @ensure(effects.an_element_with_hard_access_has_a_quorum_at_its_focus, needs=QUORUM)
 @ensure(effects.an_element_with_a_sound_majority_is_served, needs=MAJORITY)
@@ -129,6 +137,8 @@ async def create(
 @require(rules.is_locked, "a locked cluster")
 @snapshot(effects.keys, name="keys", needs=ALL_REPAIRS, costly=True)
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
+@mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
+@ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_is_under_the_parent_at_the_new_key, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.a_member_that_fails_leaves_the_parent_too, needs=IDEAL, costly=True)
 @ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
@@ -176,6 +186,8 @@ async def rename(
 
 @require(rules.is_locked, "a locked cluster")
 @snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
+@mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
+@ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_is_deleted, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.only_writable_children_of_the_parent_are_deleted, needs=IDEAL, costly=True)
 @ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)

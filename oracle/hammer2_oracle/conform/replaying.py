@@ -16,7 +16,8 @@ import msgspec
 from hammer2_oracle.conform.cluster.scenario_checker import Guarantees
 from hammer2_oracle.conform.cluster.scenarios import Program, ScenarioJudgement, judge_program
 from hammer2_oracle.conform.judging import GOOD, Criterion, by_comparison, judge_one
-from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.by_contracts.checker import judge_by_contracts
+from hammer2_oracle.conform.operation.case import ModelledCase
 from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_performance
 from hammer2_oracle.conform.output.divergence import (
     AnyDivergence,
@@ -138,6 +139,9 @@ def _replay_divergence(
             return ReplayOutcome.FAILS, judgement, _describe(judgement)
         if isinstance(judgement.reply, Skipped):
             return ReplayOutcome.OPEN, judgement, f"skipped: {judgement.reply.reason}"
+        had_notices = isinstance(divergence, OperationDivergence) and divergence.has_notices
+        if had_notices and isinstance(judgement, OperationJudgement) and judgement.unchecked:
+            return ReplayOutcome.OPEN, judgement, f"it no longer shows {judgement.unchecked}"
     if not divergence.stable:
         then = "was never repeated" if divergence.stable is None else "failed intermittently"
         return ReplayOutcome.OPEN, judgement, f"it {then}, and passed {TRIES} tries"
@@ -146,8 +150,9 @@ def _replay_divergence(
 
 def _run_case(divergence: AnyDivergence, examination: Examination) -> AnyJudgement:
     if isinstance(divergence, OperationDivergence):
-        performance = OperationCase(divergence.question, divergence.calls, divergence.expected)
-        return judge_performance(performance, examination)
+        if isinstance(case := divergence.case, ModelledCase):
+            return judge_by_contracts(case, examination, divergence.judged_by)
+        return judge_performance(case, examination, divergence.judged_by)
     if isinstance(divergence, ScenarioDivergence):
         program = Program(divergence.question.scenario, tuple(divergence.question.steps))
         return judge_program(program, examination, Guarantees(divergence.strict, divergence.window))

@@ -17,13 +17,23 @@ from hammer2_oracle.conform.cluster.report import ClusterReport
 from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement, alike, judge_program, smallest
 from hammer2_oracle.conform.judging import DECISION_REPAIRS, CaseResult, Judgement, asserts, inferred, judge_one
-from hammer2_oracle.conform.operation.case import OperationCase
-from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_performance
+from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS
+from hammer2_oracle.conform.operation.by_contracts.checker import (
+    explanations,
+    is_specified,
+    judge_by_contracts,
+)
+from hammer2_oracle.conform.operation.by_contracts.checker import (
+    smallest as smallest_operation,
+)
+from hammer2_oracle.conform.operation.case import ModelledCase
+from hammer2_oracle.conform.operation.checker import ContractJudgement, OperationJudgement, judge_performance
 from hammer2_oracle.conform.operation.counts import OperationCounts
+from hammer2_oracle.conform.operation.generation import cases_with_faults, fault_free_cases
 from hammer2_oracle.conform.output.report import AnyJudgement, Report
 from hammer2_oracle.conform.port.examination import BATCH, Examination, GivenUp
 from hammer2_oracle.conform.port.implementation import ProtocolError
-from hammer2_oracle.conform.port.messages import Answer, Introduction
+from hammer2_oracle.conform.port.messages import Answer, Done, Introduction
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.resolve.properties import PropertyJudge
 from hammer2_oracle.conform.resolve.shrinking import smallest as smallest_decision
@@ -79,6 +89,12 @@ class Plan(NamedTuple):
         """The number of random examples for each part."""
         return self.lives
 
+    def uses_contracts(self, port: Introduction) -> bool:
+        """Return whether the contracts judge this port's operations. They assume that resolve has all properties."""
+        if not self.baseline or self.baseline.has_a_file or self.infer or self.concurrent_only:
+            return False
+        return "operations" in port.parts and (self.semantics or parse(port.semantics)) in WITH_CONTRACTS
+
     def restrictions(self, port: Introduction) -> Iterator[Restriction]:
         """Yield the options that test this port less than the defaults would."""
         yield from self.misplaced
@@ -88,7 +104,7 @@ class Plan(NamedTuple):
             yield Restriction("only the concurrent test", "--concurrent-only")
         if self.infer:
             yield Restriction("the expected repairs are inferred from the answers", "--semantics auto")
-        if self.baseline and "operations" in parts:
+        if self.baseline and "operations" in parts and not self.uses_contracts(port):
             yield Restriction("no operation was tested, because operations need the reference's resolve")
         if self.slots < default.slots and parts & {"resolve", "check", "collect"}:
             yield Restriction(f"all clusters only up to {counted(self.slots, 'member')}", f"--slots {self.slots}")
@@ -133,15 +149,19 @@ def run_conformance(
             raise ValueError("--semantics auto needs the part resolve or operations; leave it out")
         if plan.concurrent_only and not _is_concurrent(examination.introduction):
             raise ValueError("it lacks the capability concurrent; declare it, or leave out --concurrent-only")
-        if plan.baseline and (plan.concurrent_only or "resolve" not in examination.introduction.parts):
-            raise ValueError(f"{plan.baseline.options[0]} needs a test of resolve, check or collect; leave it out")
+        tests_resolve = "resolve" in examination.introduction.parts and not plan.concurrent_only
+        if plan.baseline and not (tests_resolve or plan.uses_contracts(examination.introduction)):
+            others = "" if plan.baseline.has_a_file else ", or of operations under repaired-2 or repaired-3"
+            option = plan.baseline.options[0]
+            raise ValueError(f"{option} needs a test of resolve, check or collect{others}; leave it out")
         report = Report(examination.introduction, plan.semantics or parse(examination.introduction.semantics))
         report.chosen = [*plan.restrictions(report.introduction)]
         report.accepted = plan.accept
         if "operations" in report.introduction.parts:
             report.operations = OperationCounts(report.introduction)
-        if plan.baseline:
-            report.baseline = plan.baseline
+        report.baseline = plan.baseline
+        report.uses_contracts = plan.uses_contracts(report.introduction)
+        if plan.baseline and tests_resolve:
             report.properties = PropertyJudge(plan.baseline.allowed)
         with _stopping(report):
             try:
@@ -151,6 +171,7 @@ def run_conformance(
                     _repeat_failures(examination, report)
                 raise
             _repeat_failures(examination, report)
+            _explain_differences(examination, report, plan)
             report.tally.begin(ENDING)
             examination.stop()
         return report
@@ -178,7 +199,7 @@ def _test_all_parts(examination: Examination, report: Report, plan: Plan, tell: 
         report.cluster = ClusterReport(guarantees)
     if "resolve" in parts:
         _test_decisions(examination, report, plan, tell)
-    if "operations" in parts and plan.programs and not plan.baseline:
+    if "operations" in parts and plan.programs and (report.uses_contracts or not plan.baseline):
         _test_operations(examination, report, plan, tell)
     if report.cluster is not None:
         if not plan.concurrent_only:
@@ -229,8 +250,6 @@ def _test_decisions(examination: Examination, report: Report, plan: Plan, tell: 
 
 
 def _test_operations(examination: Examination, report: Report, plan: Plan, tell: Callable[[Report], None]) -> None:
-    from hammer2_oracle.conform.operation.generation import fault_free_cases, random_cases
-
     before = report.tally.bad
     if plan.infer:
         _infer_from_operations(examination, report, plan)
@@ -239,15 +258,20 @@ def _test_operations(examination: Examination, report: Report, plan: Plan, tell:
     _perform_all(fault_free_cases(report.semantics, plan.programs, implemented), examination, report, tell)
     if plan.examples and report.tally.bad == before:
         report.tally.begin(f"operations on {plan.examples:,} random days")
-        _perform_all(random_cases(report.semantics, plan.examples, plan.seed, implemented), examination, report, tell)
+        cases = cases_with_faults(report.semantics, plan.examples, plan.seed, implemented)
+        _perform_all(cases, examination, report, tell)
 
 
 def _perform_all(
-    cases: Iterator[OperationCase], examination: Examination, report: Report, tell: Callable[[Report], None]
+    cases: Iterator[ModelledCase], examination: Examination, report: Report, tell: Callable[[Report], None]
 ) -> None:
     avoid_assertions = False
     while batch := [*islice(cases, BATCH)]:  # generating between the port's replies would keep the caches cold
         for case in batch:
+            if report.uses_contracts:
+                if is_specified(case):
+                    report.note_operation(judge_by_contracts(case, examination, report.semantics))
+                continue
             if avoid_assertions and case.asserts:
                 report.tally.not_asked += 1
                 continue
@@ -257,13 +281,24 @@ def _perform_all(
         tell(report)
 
 
-def _infer_from_operations(examination: Examination, report: Report, plan: Plan) -> None:
-    from hammer2_oracle.conform.operation.generation import fault_free_cases, random_cases
-    from hammer2_oracle.conform.operation.inference import Inquiry
+def _all_cases(plan: Plan, semantics: Semantics, *operations: str) -> Iterator[ModelledCase]:
+    yield from fault_free_cases(semantics, plan.programs, operations)
+    yield from cases_with_faults(semantics, plan.examples, plan.seed, operations)
 
-    def cases_of(semantics: Semantics) -> Iterator[OperationCase]:
-        yield from fault_free_cases(semantics, plan.programs, report.introduction.implemented)
-        yield from random_cases(semantics, plan.examples, plan.seed, report.introduction.implemented)
+
+def _explain_differences(examination: Examination, report: Report, plan: Plan) -> None:
+    """Tell a harmful difference in an operation from one that the contracts allow."""
+    if report.uses_contracts or report.semantics not in WITH_CONTRACTS:
+        return
+    of_operations = [bad for bad in report.tally.first if isinstance(bad, OperationJudgement)]
+    differences = [bad for bad in of_operations if bad.standing is CaseResult.DIFFERS]
+    lines = explanations(differences, partial(_all_cases, plan, report.semantics), examination, report.semantics)
+    for difference, line in zip(differences, lines, strict=True):
+        report.explanations[difference.kind] = line
+
+
+def _infer_from_operations(examination: Examination, report: Report, plan: Plan) -> None:
+    from hammer2_oracle.conform.operation.inference import Inquiry
 
     report.tally.begin("operations that tell repairs apart")
     claimed = parse(report.introduction.semantics)
@@ -272,7 +307,7 @@ def _infer_from_operations(examination: Examination, report: Report, plan: Plan)
     inquiry = Inquiry(claimed, known)
     try:
         inquiry.ask(examination)
-        inquiry.settle(examination, cases_of)
+        inquiry.settle(examination, lambda semantics: _all_cases(plan, semantics, *report.introduction.implemented))
     finally:
         found = inquiry.infer()
         report.semantics = found.semantics
@@ -335,12 +370,14 @@ def _without_asserting_cases(questions: Iterable[Configuration], report: Report)
 
 
 def _repeat_failures(examination: Examination, report: Report) -> None:
-    """Shrink the failing decisions, then repeat every failure in a fresh process."""
+    """Shrink the failures, then repeat every failure in a fresh process."""
     if report.tally.first:
         examination.start_over()
     for bad in report.tally.first:
         if isinstance(bad, Judgement) and bad.standing is not CaseResult.MISBEHAVED:
             report.tally.keep(smallest_decision(bad, examination, report.semantics, report.criterion))
+        if isinstance(bad, ContractJudgement) and isinstance(bad.reply, Done):  # any other run needs a restart
+            report.tally.keep(smallest_operation(bad, examination, report.semantics))
     if report.tally.first:
         examination.renew()  # like replay: a failure that needs earlier requests counts as unstable
     for bad in report.tally.first:
@@ -352,6 +389,8 @@ def _repeat_failures(examination: Examination, report: Report) -> None:
 
 
 def _repeat_case(bad: AnyJudgement, examination: Examination, report: Report) -> AnyJudgement:
+    if isinstance(bad, ContractJudgement):
+        return judge_by_contracts(bad.case, examination, report.semantics)
     if isinstance(bad, OperationJudgement):
         return judge_performance(bad.performance, examination, report.semantics)
     if isinstance(bad, ScenarioJudgement):

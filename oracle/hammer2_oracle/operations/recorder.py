@@ -10,7 +10,7 @@ from contextlib import suppress
 from functools import cache
 from typing import Any, Final, TypeAlias, cast
 
-from msgspec import UNSET, structs
+from msgspec import UNSET, UnsetType, structs
 
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
@@ -259,6 +259,11 @@ class Recording:
         self._seen = now
         changes = {"new": new, "set": assignments, "data": data}
         return {name: value for name, value in changes.items() if value}
+
+    def take_effects(self) -> records.Changes | UnsetType:
+        """Return the effects of the last call, if there was one since this was last asked."""
+        calls, self._calls = self._calls, []
+        return getattr(calls[-1], "fx", UNSET) if calls else UNSET
 
     def look(self) -> None:
         """Take a snapshot, so that earlier changes are not attributed to the next call."""

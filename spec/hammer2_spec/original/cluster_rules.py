@@ -12,7 +12,7 @@ from collections.abc import Collection, Sequence
 from typing import Protocol
 
 from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, ChainFlag, ClusterFlag
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ChainFlag, ClusterFlag
 
 
 class BlockrefView(Protocol):
@@ -134,6 +134,18 @@ def sound_members(semantics: Semantics, cluster: ClusterView) -> dict[int, Chain
 def focus_of(cluster: ClusterView) -> ChainView | None:
     """Return the focus or, if its node has disconnected since the last vote, the client's copy of it."""
     return cluster.focus or cluster.lost_focus
+
+
+def owner_of(chain: ChainView) -> ChainView:
+    """Return the inode above a block table, and any other chain itself."""
+    while chain.bref.type == BrefType.INDIRECT and chain.parent is not None:
+        chain = chain.parent
+    return chain
+
+
+def has_a_focus(cluster: ClusterView | None) -> bool:
+    """The cluster is not NULL, and its last vote has chosen a member."""
+    return cluster is not None and focus_of(cluster) is not None
 
 
 def is_locked(cluster: ClusterView) -> bool:

@@ -4,7 +4,7 @@ Each rule reads a cluster as a configuration and a verdict, and applies properti
 the implementation takes part, so a wrong vote cannot confirm itself. A member whose reply is pending counts as absent.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Final, Protocol
 
@@ -94,9 +94,20 @@ def _a_plain_majority_is_enough(configuration: Configuration, verdict: Verdict) 
 
 
 def is_resolved(on: RunnerView, cluster: ClusterView, follows: int | None = None) -> bool:
-    """The focus, the error and the flags are those that the specification of resolve gives, with all repairs."""
-    _, *specified = specified_verdict(on, cluster, follows)
-    return [_focus_of(cluster), cluster.error, cluster.flags & CLUSTER_ZFLAGS] == specified
+    """The error and the flags are those that the specification of resolve gives, and the focus is a permitted one."""
+    _, focus, error, flags = specified_verdict(on, cluster, follows)
+    if (cluster.error, cluster.flags & CLUSTER_ZFLAGS) != (error, flags):
+        return False
+    return _focus_of(cluster) == focus or _focus_of(cluster) in permitted_foci(on, cluster, follows)
+
+
+def permitted_foci(on: RunnerView, cluster: ClusterView, follows: int | None) -> list[int | None]:
+    """Return ``follows`` if that slot can serve, or else all with the type, tid and error of the specified focus."""
+    _, focus, error, _ = specified_verdict(on, cluster, follows)
+    if focus is None or (focus == follows and not error):
+        return [focus]
+    members = _members_of(on, cluster)
+    return [slot for slot, member in enumerate(members) if member == members[focus]]
 
 
 def specified_verdict(on: RunnerView, cluster: ClusterView, follows: int | None = None) -> Verdict:
@@ -159,6 +170,29 @@ def slots_with(on: RunnerView, cluster: ClusterView, access: int) -> list[int]:
 def is_majority(on: RunnerView, cluster: ClusterView, slots: Iterable[int]) -> bool:
     """Return whether these slots include more than half of the masters."""
     return 2 * sum(type_in(cluster, slot) == PfsType.MASTER for slot in slots) > (_masters_of(on, cluster) or 0)
+
+
+def are_enough(on: RunnerView, cluster: ClusterView, slots: Collection[int]) -> bool:
+    """Return whether these slots include a majority of the masters, or a member that decides alone."""
+    return is_majority(on, cluster, slots) or any(type_in(cluster, slot) in DECIDING_ALONE for slot in slots)
+
+
+def readable_among(
+    on: RunnerView,
+    cluster: ClusterView,
+    chains: Mapping[int, ChainView],
+    failed: Collection[int],
+    flags: int | None = None,
+) -> set[int]:
+    """Return the readable slots if the cluster had these chains, with errors in ``failed``. No flags: after a vote."""
+    unsound = {*failed, *marked_slots(on.semantics, cluster)}
+    members = tuple(
+        (type_in(cluster, slot), voting_tid(on, chains[slot]), int(slot in unsound)) if slot in chains else None
+        for slot in range(cluster.nchains)
+    )
+    masters = _masters_of(on, cluster)
+    access = CLUSTER_RDOK & (_specified(members, masters, None).flags if flags is None else flags)
+    return {slot for slot in _trusted_slots(members, masters) if access & _GRANTS[type_in(cluster, slot)]}
 
 
 # ---- writes

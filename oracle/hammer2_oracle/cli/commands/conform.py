@@ -128,7 +128,10 @@ def _reject_options_with_vectors() -> None:
 )
 @click.option("--concurrent-only", is_flag=True, help="Run only the concurrent test.")
 @click.option(
-    "--properties-only", is_flag=True, help="Judge resolve, check or collect by the properties, not exact answers."
+    "--properties-only",
+    is_flag=True,
+    help="Judge resolve, check or collect by the properties, and the operations of repaired-2 or repaired-3 by "
+    "their contracts, not by exact answers.",
 )
 @click.option("--baseline", type=FILE, metavar="FILE", help="Test the properties; fail only on violations not in FILE.")
 @click.option("--update-baseline", is_flag=True, help="Write the violations found to the baseline.")

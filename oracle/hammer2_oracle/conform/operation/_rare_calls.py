@@ -1,10 +1,10 @@
-"""The steps to arguments that the repairs of ``repaired-3`` treat specially, and that ``calls`` seldom arrives at."""
+"""The steps to arguments that the repairs treat specially, and that ``calls`` seldom arrives at."""
 
-from hammer2_cluster.original import locking, lookups, modifying
-from hammer2_oracle.conform.operation.caller import Caller, needed
+from hammer2_cluster.original import locking, lookups, modifying, topology
+from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, needed
 from hammer2_oracle.conform.operation.calls import CALLS, Arguments
 from hammer2_spec.original.cluster_rules import chains_of
-from hammer2_spec.vocabulary import KEY_MAX, Lookup, Modify, Resolve
+from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, Lookup, Modify, Resolve
 
 
 def _set_marks(caller: Caller, *slots: int) -> None:
@@ -47,6 +47,16 @@ def create_after_a_resync(caller: Caller) -> Arguments:
     arguments = CALLS["create"].arguments(caller)
     _set_marks(caller)
     return arguments
+
+
+def attach_after_a_resync(caller: Caller) -> Arguments:
+    """Attach an element that a slave still has at its old key, so an undo must not delete it there."""
+    parent = caller.directory()
+    element = caller.element(parent)
+    caller.do(topology.delete, parent, element, 0)
+    _set_marks(caller)
+    key = caller.one_of(*FREE_KEYS)
+    return parent.pmp, caller.seek(parent, key), element, key, 0, int(BrefType.INODE), INODE_BYTES, 0
 
 
 def resize_under_the_directory(caller: Caller) -> Arguments:

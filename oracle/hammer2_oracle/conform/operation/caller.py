@@ -15,11 +15,13 @@ from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology, votes
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
-from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.by_contracts.model import state_of
+from hammer2_oracle.conform.operation.case import ModelledCase
 from hammer2_oracle.conform.operation.checker import performances
 from hammer2_oracle.conform.operation.worlds import Answers, VariedModel, some_of
 from hammer2_oracle.operations.recorder import Recording
 from hammer2_oracle.operations.replay import runner_for
+from hammer2_proofs.original.operations.answers import faults_among
 from hammer2_proofs.original.operations.chain_model import Misuse, Model
 from hammer2_proofs.original.operations.judge import parameters
 from hammer2_proofs.original.operations.search import World
@@ -63,11 +65,13 @@ class Caller:
         except (Fatal, Misuse, ViolationError):
             raise DeadEnd from None
 
-    def recorded(self, operation: Operation, *arguments: object) -> OperationCase:
+    def recorded(self, operation: Operation, *arguments: object) -> ModelledCase:
         """Make the tested call. It has no case if a defect of the original makes it use a chain that was freed."""
         if any(chain.refs < 1 for cluster in self.model.clusters.values() for _, chain in cluster.members()):
             raise DeadEnd
         self._renumber_clusters()
+        layer = state_of(self.model)
+        self.model.answered.clear()
         recording = Recording(self.model)
         names = [name for name in parameters(operation) if name not in ("on", "semantics")]
         recording.begins(operation.__name__, dict(zip(names, arguments, strict=True)))
@@ -79,7 +83,8 @@ class Caller:
             raise DeadEnd from None
         if any(chain.refs < 0 or chain.locks < 0 for chain in self.model.chains):
             raise DeadEnd
-        return needed(next(performances(recording.trace("")), None))
+        layer.faults = faults_among(self.model.answered)
+        return ModelledCase.of(needed(next(performances(recording.trace("")), None)), layer)
 
     def _run(self, chains: ChainLayer, operation: Operation, arguments: tuple[object, ...]) -> object:
         on = runner_for(chains, self.semantics)

@@ -5,16 +5,17 @@ starts. The *calls* are those that the operation makes of the chain layer, and t
 """
 
 from collections.abc import Sequence
-from typing import Any, Final, NamedTuple
+from typing import Annotated, Any, Final, NamedTuple, Self
 
 import msgspec
-from msgspec import ValidationError
+from msgspec import Meta, ValidationError
 
 from hammer2_oracle.conform.judging import is_real_pfs
-from hammer2_oracle.conform.port.messages import AskedCall, Done, GivenWorld, OperationQuestion
+from hammer2_oracle.conform.port.messages import AskedCall, Done, GivenWorld, Message, OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.operations.trace_references import MAX_DATA, Objects
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 OK: Final = "ok"
 UNINITIALIZED: Final = "uninit"
@@ -48,6 +49,30 @@ class OperationCase(NamedTuple):
     def size(self) -> tuple[int, int]:
         """A sort key: fewer chains and fewer calls come first."""
         return len(self.question.world.chains), len(self.calls)
+
+
+class ChainLayerState(Message):
+    """The state of the chain layer's model that a port is not sent. The numbers are those of chains."""
+
+    roots: Annotated[list[records.Id], Meta(max_length=MAXCLUSTER, description="the root of the PFS on each node")]
+    unreadable: Annotated[list[records.Id], Meta(description="the roots that no lock can load")]
+    embedded: Annotated[list[records.Id], Meta(description="the roots whose files have embedded data")]
+    shared: Annotated[list[records.Id], Meta(description="the chains with shared locks")]
+    unwritten: Annotated[list[records.Id], Meta(description="the chains whose last write has failed")]
+    faults: Annotated[dict[str, str], Meta(description="each unusual answer, by node, question and repetition")]
+
+
+class ModelledCase(OperationCase):
+    """A case from which the model of the chain layer can be rebuilt, to answer other calls than the expected ones."""
+
+    layer: ChainLayerState
+
+    @classmethod
+    def of(cls, case: OperationCase, layer: ChainLayerState) -> Self:
+        """Add the model's state to a case, which stays the released tuple of three."""
+        modelled = cls(*case)
+        modelled.layer = layer
+        return modelled
 
 
 def is_undefined(expected: Done, calls: Sequence[AskedCall]) -> bool:

@@ -7,7 +7,7 @@ port sends each call of the chain layer as a message, and ``Below`` answers it f
 import math
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias, cast
 
 import msgspec
 from msgspec import UNSET, structs
@@ -17,6 +17,7 @@ from hammer2_oracle.conform.operation.case import (
     MAX_CALLS,
     MAX_LOST,
     NOTHING,
+    ModelledCase,
     OperationCase,
     with_undefined_values,
 )
@@ -46,7 +47,13 @@ class OperationJudgement(NamedTuple):
     got: Any = None
     like: tuple[str, ...] | None = None
     """The known semantics that would give this reply. None if it agrees or did not finish."""
-    notices: Notices | None = None
+    has_notices: bool = False
+    unchecked: str = ""
+    """The part of the operation that the port has not shown."""
+    made: Sequence[records.AnyCall] = ()
+    """The port's own calls with their effects, if the model has answered them."""
+    ending: Sequence[str] = ()
+    """The lines that describe how such a run has ended."""
 
     @property
     def is_real(self) -> bool:
@@ -63,6 +70,21 @@ class OperationJudgement(NamedTuple):
         """The failure class: the operation and the field without its indices, or the protocol error."""
         where = re.sub(r"\[\d+\]", "", self.field)
         return self.performance.question.op, self.standing, where, getattr(self.reply, "kind", None)
+
+
+class ContractJudgement(OperationJudgement):
+    """The result of a case under the contracts. ``field`` is the first broken rule, and ``got`` says more about it."""
+
+    @property
+    def case(self) -> ModelledCase:
+        """The test case."""
+        return cast(ModelledCase, self.performance)
+
+    @property
+    def size(self) -> tuple[object, ...]:
+        """The sort key, which prefers fewer faults."""
+        *of_the_world, calls = super().size
+        return (*of_the_world, len(self.case.layer.faults), calls)
 
 
 def performances(trace: records.Trace) -> Iterator[OperationCase]:
@@ -217,15 +239,21 @@ def judged(
         except Diverged as at:
             reply = at
         else:
-            return OperationJudgement(
-                performance, reply, CaseResult.AGREES, notices=below.notices if semantics else None
-            )
+            unchecked = below.notices.unchecked(performance.question.op, semantics) if semantics else ""
+            return OperationJudgement(performance, reply, CaseResult.AGREES, unchecked=unchecked)
     if performance.asserts:
         return OperationJudgement(performance, reply, CaseResult.UNDEFINED)
     if isinstance(reply, Diverged):
         matching = _matching_semantics(performance, said, below)
         return OperationJudgement(
-            performance, reply, CaseResult.DIFFERS, reply.field, reply.expected, reply.got, matching, below.notices
+            performance,
+            reply,
+            CaseResult.DIFFERS,
+            reply.field,
+            reply.expected,
+            reply.got,
+            matching,
+            below.notices.has_any,
         )
     return OperationJudgement(
         performance, reply, CaseResult.FAILED if isinstance(reply, Failed) else CaseResult.MISBEHAVED

@@ -18,11 +18,15 @@ class OperationCounts:
         self._is_declared = bool(port.operations)
         self.implemented: Final = port.implemented
         self.results: Final = {name: Counter[CaseResult]() for name in OPERATIONS}
+        self._unshown: Final[dict[str, set[str]]] = {}
+        """The operations in which each kind of notice was missing."""
 
     def note(self, judgement: OperationJudgement) -> None:
         """Count a result."""
         if not judgement.performance.asserts:
             self.results[judgement.performance.question.op][judgement.standing] += 1
+            if judgement.unchecked and judgement.standing is CaseResult.AGREES:
+                self._unshown.setdefault(judgement.unchecked, set()).add(judgement.performance.question.op)
 
     @property
     def unchecked(self) -> list[str]:
@@ -31,6 +35,8 @@ class OperationCounts:
 
     def restrictions(self, accepted: Collection[str]) -> Iterator[Restriction]:
         """Name the unchecked operations. A port that declares its operations must skip none of them."""
+        for part, names in self._unshown.items():
+            yield Restriction(f"{part} was not checked in {', '.join(sorted(names))}")
         skipped = [name for name in self.implemented if self.results[name][CaseResult.SKIPPED]]
         if self._is_declared and skipped:
             yield unless_accepted(f"declared operations were skipped: {', '.join(skipped)}", Gap.SKIPPED, accepted)

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from hammer2_oracle.conform.operation import _rare_calls
 from hammer2_oracle.conform.operation.caller import Caller, DeadEnd
 from hammer2_oracle.conform.operation.calls import CALLS, Arguments
-from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.case import ModelledCase
 from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults, random_world
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
@@ -97,6 +97,15 @@ RARE_IN_VERSION_3: Final = (
 """More of them, for the repairs that ``repaired-3`` adds. The earlier sets keep their released cases."""
 RARE_PERIOD: Final = 5
 """Each of them is tried once in so many examples."""
+BESIDE_A_SLAVE: Final = (
+    *RARE_SETTINGS,
+    *RARE_IN_VERSION_3,
+    Setting("create", THREE_MASTERS, during=Faults(0.7, "no space"), arguments=_rare_calls.attach_after_a_resync),
+    Setting("load_async", World((SOFT_MASTER, replace(SOFT_MASTER, tid=6), SOFT_SLAVE), 1)),
+    Setting("load_async", THREE_MASTERS, arguments=_rare_calls.load_without_a_focus),
+)
+"""The settings that get a slave in a random slot."""
+FOLLOWER_PERIOD: Final = 10
 
 
 def every_case() -> list[Case]:
@@ -104,7 +113,7 @@ def every_case() -> list[Case]:
     return cases(PROGRAMS, WORLDS)
 
 
-def fault_free_cases(semantics: Semantics, most: int, operations: Collection[str] = CALLS) -> Iterator[OperationCase]:
+def fault_free_cases(semantics: Semantics, most: int, operations: Collection[str] = CALLS) -> Iterator[ModelledCase]:
     """Yield the cases of ``most`` runs in the named worlds. A run that cannot reach its call has none."""
     names, worlds = [*CALLS], [*WORLDS.values()]
     for run in range(most):
@@ -117,7 +126,7 @@ def fault_free_cases(semantics: Semantics, most: int, operations: Collection[str
 
 def random_cases(
     semantics: Semantics, examples: int, seed: int, operations: Collection[str] = CALLS
-) -> Iterator[OperationCase]:
+) -> Iterator[ModelledCase]:
     """Yield cases in random worlds with faults. One example suffices for a case of each operation."""
     streams = {name: _cases_of(name, semantics, seed) for name in CALLS if name in operations}
     is_version_3 = any(getattr(semantics, repair) for repair in VERSION_3_REPAIRS)
@@ -131,7 +140,32 @@ def random_cases(
                 yield from _if_defined(setting, semantics, Random(f"{seed} {example} {setting.operation}"))  # noqa: S311 - not a secret
 
 
-def _cases_of(name: str, semantics: Semantics, seed: int) -> Iterator[OperationCase]:
+def cases_with_faults(
+    semantics: Semantics, examples: int, seed: int, operations: Collection[str] = CALLS
+) -> Iterator[ModelledCase]:
+    """Yield all cases that follow the fault-free ones."""
+    yield from random_cases(semantics, examples, seed, operations)
+    yield from cases_with_followers(semantics, examples, seed, operations)
+
+
+def cases_with_followers(
+    semantics: Semantics, examples: int, seed: int, operations: Collection[str] = CALLS
+) -> Iterator[ModelledCase]:
+    """Yield the rare paths beside a slave. The original treats it like any member, so only repairs need these."""
+    if not (semantics.believed_writes or semantics.valid_data):
+        return
+    for number, setting in enumerate(BESIDE_A_SLAVE):
+        if setting.operation in operations:
+            for example in range(ceil(examples / FOLLOWER_PERIOD)):
+                random = Random(f"{seed} {example} {number}")  # noqa: S311 - not a secret
+                specs = [*setting.world.specs]
+                specs.insert(random.randint(0, len(specs)), replace(specs[0], type=PfsType.SLAVE))
+                yield from _if_defined(
+                    setting._replace(world=World(tuple(specs), setting.world.nmasters)), semantics, random
+                )
+
+
+def _cases_of(name: str, semantics: Semantics, seed: int) -> Iterator[ModelledCase]:
     random = Random(f"{seed} {name}")  # noqa: S311 - not a secret
     attempts = 0
     while attempts < MAX_ATTEMPTS:
@@ -142,7 +176,7 @@ def _cases_of(name: str, semantics: Semantics, seed: int) -> Iterator[OperationC
             yield case
 
 
-def _if_defined(setting: Setting, semantics: Semantics, random: Random) -> Iterator[OperationCase]:
+def _if_defined(setting: Setting, semantics: Semantics, random: Random) -> Iterator[ModelledCase]:
     """Yield the case of a run, unless it has none or the original asserts in it, so that no answer could fail."""
     with suppress(DeadEnd):
         case = _case(setting, semantics, random)
@@ -150,7 +184,7 @@ def _if_defined(setting: Setting, semantics: Semantics, random: Random) -> Itera
             yield case
 
 
-def _case(setting: Setting, semantics: Semantics, random: Random) -> OperationCase:
+def _case(setting: Setting, semantics: Semantics, random: Random) -> ModelledCase:
     call = CALLS[setting.operation]
     caller = Caller(setting.world, semantics, random)
     caller.answers.faults = setting.before

@@ -35,7 +35,7 @@ from hammer2_oracle.operations.counterexamples import STORED
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
-from hammer2_spec.original.semantics import BASES, REPAIRED, SEED, Semantics
+from hammer2_spec.original.semantics import BASES, REPAIRED, SEED, Semantics, repairs_of
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, ClusterFlag, Resolve
 
 PROGRAMS: Final = 400
@@ -247,6 +247,7 @@ def infer(heard: Sequence[Observation], claimed: Semantics, known: Sequence[str]
         if best.score == len(heard):
             break
     assert best is not None  # noqa: S101 - there is always a start
+    best = _without_unfounded_blame(best, claimed, scorer)
     undetermined = []
     for name in switches:
         other = _toggled(best, name, scorer)
@@ -255,6 +256,22 @@ def infer(heard: Sequence[Observation], claimed: Semantics, known: Sequence[str]
             if getattr(best.semantics, name) != getattr(claimed, name):
                 best = other
     return Inferred(best.semantics, sum(look.likeness < UNDEFINED for look in best.looks), tuple(undetermined))
+
+
+def _without_unfounded_blame(fit: Fit, claimed: Semantics, scorer: _Scorer) -> Fit:
+    """Restore each claimed repair, unless some reply is predicted only without it, and none is explained only with it.
+
+    A reply that is merely closer to a prediction is no evidence, and neither is a case that becomes undefined.
+    """
+    for name in repairs_of(claimed):
+        if not getattr(fit.semantics, name):
+            restored = _toggled(fit, name, scorer)
+            pairs = [(old.likeness, new.likeness) for old, new in zip(fit.looks, restored.looks, strict=True)]
+            is_missed = any(without == 1 and with_it < 1 for without, with_it in pairs)
+            is_shown = any(without < UNDEFINED and with_it == 1 for without, with_it in pairs)
+            if is_shown or not is_missed:
+                return _without_unfounded_blame(restored, claimed, scorer)
+    return fit
 
 
 def _hill_climb(fit: Fit, scorer: _Scorer, switches: Sequence[str]) -> Fit:

@@ -10,7 +10,10 @@ import msgspec
 from msgspec import ValidationError
 
 from hammer2_cluster.original.objects import Chain
-from hammer2_oracle.conform.operation.case import OperationCase, validate, world_of
+from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS
+from hammer2_oracle.conform.operation.by_contracts.checker import is_specified
+from hammer2_oracle.conform.operation.by_contracts.performance import Performance
+from hammer2_oracle.conform.operation.case import ModelledCase, OperationCase, validate, world_of
 from hammer2_oracle.conform.operation.checker import Below, compare_reply, in_json
 from hammer2_oracle.conform.operation.hypotheses import predicted_reply
 from hammer2_oracle.operations import record as records
@@ -37,6 +40,20 @@ def require_possible(case: OperationCase, semantics: Semantics) -> None:
         world.apply(fx)
         _require_in_a_tree([*world.chains[known:], *(world.chains[number] for number, _, _ in fx.set or ())])
     _require_that_the_reference_passes(case, semantics)
+    if isinstance(case, ModelledCase):
+        _require_that_the_contracts_apply(case, semantics)
+
+
+def _require_that_the_contracts_apply(case: ModelledCase, semantics: Semantics) -> None:
+    if semantics not in WITH_CONTRACTS or not is_specified(case):
+        raise ValidationError("the contracts do not cover this call under its semantics; run conform again")
+    if {chain.hmp for chain in case.question.world.chains} != {*range(len(case.layer.roots))}:
+        raise ValidationError("Expected one root for each node - at `$.chain_layer.roots`")
+    try:
+        Performance(case, semantics).run_the_reference()
+    except Exception as error:  # noqa: BLE001 - an edited state can break any assumption of the model
+        cause = str(error).partition("\n")[0] or type(error).__name__
+        raise ValidationError(f"the reference fails on its `chain_layer` ({cause[:120]}); run conform again") from None
 
 
 def _require_small(case: OperationCase, effects: list[records.Changes]) -> None:

@@ -168,15 +168,20 @@ class VariedModel(Model):
             chain.data = bytearray(self.stored(chain))
 
     def stored(self, chain: Chain) -> bytes:
-        """Return a chain's data. Both ends of a block table differ from its middle."""
-        data = bytearray(super().stored(chain))
-        if chain.bref.type == BrefType.INODE and not data[INODE_OP_FLAGS] & OpFlag.DIRECTDATA:
-            data[INODE_U] = data[INODE_BYTES - 1] = 1 + chain.id % 255
-        return bytes(data)
+        """Return a chain's data."""
+        return with_distinct_ends(chain, super().stored(chain))
 
     def _search(self, parent: ClusterItem, key_next: int, beg: int, end: int, flags: int) -> tuple[Chain | None, int]:
         parent.cache_index = self._random.randrange(8)
         return super()._search(parent, key_next, beg, end, flags)
+
+
+def with_distinct_ends(chain: Chain, stored: bytes) -> bytes:
+    """Let both ends of a block table differ from its middle, so that a short copy shows."""
+    data = bytearray(stored)
+    if chain.bref.type == BrefType.INODE and not data[INODE_OP_FLAGS] & OpFlag.DIRECTDATA:
+        data[INODE_U] = data[INODE_BYTES - 1] = 1 + chain.id % 255
+    return bytes(data)
 
 
 def _fit(table: Blockref, keys: Sequence[int]) -> None:

@@ -16,7 +16,7 @@ from msgspec import Meta
 
 from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.conform.judging import VERDICTS
-from hammer2_oracle.conform.operation.case import OperationCase
+from hammer2_oracle.conform.operation.case import ChainLayerState, ModelledCase, OperationCase
 from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.port.messages import (
     Answer,
@@ -105,9 +105,23 @@ class OperationDivergence(Kept, tag="operations", kw_only=True):
     like: Annotated[list[str], Meta(description="the known semantics that give this answer")] = msgspec.field(
         default_factory=list
     )
-    rules: Annotated[list[str], Meta(description="the original's claims about the operation")] = msgspec.field(
+    rules: Annotated[list[str], Meta(description="the broken contract, and the original's claims")] = msgspec.field(
         default_factory=list
     )
+    has_notices: Annotated[bool, Meta(description="the port has sent optional notices in this case")] = False
+    chain_layer: Annotated[
+        ChainLayerState | msgspec.UnsetType,
+        Meta(description="present if the contracts have judged the call; `field` is then the broken rule"),
+    ] = msgspec.UNSET
+    made: Annotated[list[AnyCall], Meta(description="with chain_layer: the port's calls")] = msgspec.field(
+        default_factory=list
+    )
+
+    @property
+    def case(self) -> OperationCase:
+        """The test case. It has a model only if the contracts judge it."""
+        case = OperationCase(self.question, self.calls, self.expected)
+        return ModelledCase.of(case, self.chain_layer) if self.chain_layer else case
 
 
 class ScenarioProgram(Message):
@@ -178,6 +192,8 @@ Stored: TypeAlias = AnyDivergence | VoteDivergence
 def file_name(divergence: Stored) -> str:
     """Return a name that depends only on the test case, so that a directory holds each case once."""
     about = msgspec.json.encode([divergence.semantics, divergence.question])
+    if isinstance(divergence, OperationDivergence) and divergence.chain_layer:
+        about += msgspec.json.encode(divergence.chain_layer)
     part = divergence.__struct_config__.tag
     return f"{part}-{hashlib.sha256(about).hexdigest()[:12]}{ENDING}"
 
@@ -223,8 +239,8 @@ def _require_possible(divergence: Stored) -> None:
     """Refuse what conform cannot have saved, so that no port is blamed for it. Raise ValueError or ValidationError."""
     msgspec.json.encode(divergence.question)  # half a surrogate pair cannot be sent
     match divergence:
-        case OperationDivergence(question=question, calls=calls, expected=expected):
-            require_possible(OperationCase(question, calls, expected), divergence.judged_by)
+        case OperationDivergence():
+            require_possible(divergence.case, divergence.judged_by)
         case Divergence():
             validate(divergence.question.configuration)
             if isinstance(focus := divergence.expected.F, int) and focus >= len(divergence.question.s):

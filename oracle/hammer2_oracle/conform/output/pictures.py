@@ -101,8 +101,9 @@ def _operation(divergence: OperationDivergence, path: str, commands: list[str]) 
     count = max((cluster.nchains for cluster in clusters), default=0)
     homes = {chain: i for cluster in clusters for i, chain in enumerate(cluster.slots[:count]) if chain is not None}
     steps = []
-    answer_lines = [*answers(divergence.question, divergence.calls)]
-    for n, call in enumerate(divergence.calls):
+    calls = divergence.made if divergence.chain_layer else divergence.calls
+    answer_lines = [*answers(divergence.question, calls)]
+    for n, call in enumerate(calls):
         message = wire_format(call)
         name = message.pop("f")
         home = homes.get(getattr(call, "chain", getattr(call, "parent", -1)), -1)
@@ -124,12 +125,15 @@ def _operation(divergence: OperationDivergence, path: str, commands: list[str]) 
     right, wrong_value = (
         value_of(divergence.field, value, divergence.calls) for value in (divergence.right, divergence.got)
     )
-    value = Value(divergence.field or "answer", "", right, wrong_value, True)
+    values = [Value(divergence.field or "answer", "", right, wrong_value, True)]
+    summary = f"differs first at {divergence.field}"
+    if divergence.chain_layer:
+        values, summary = [], "breaks a contract; the rows are the port's own calls"
     drawn_world = drawn_objects(divergence.question, divergence.field)
-    what = (divergence.detail or f"differs first at {divergence.field}") + _remarks(divergence)
+    what = (divergence.detail or summary) + _remarks(divergence)
     columns = [f"node {i}" for i in range(count)]
     return Picture(
-        title(divergence), Path(path).name, what, columns, steps, [value], divergence.rules, drawn_world, commands
+        title(divergence), Path(path).name, what, columns, steps, values, divergence.rules, drawn_world, commands
     )
 
 

@@ -31,10 +31,11 @@ from hammer2_oracle.conform.judging import (
     by_comparison,
     described,
 )
-from hammer2_oracle.conform.operation.answers import answers, drawn_objects
-from hammer2_oracle.conform.operation.checker import OperationJudgement, call_of, in_json, value_of, wire_format
+from hammer2_oracle.conform.operation.checker import (
+    ContractJudgement,
+    OperationJudgement,
+)
 from hammer2_oracle.conform.operation.counts import OperationCounts
-from hammer2_oracle.conform.operation.rules import rules
 from hammer2_oracle.conform.output.divergence import (
     AnyDivergence,
     ByProperties,
@@ -43,6 +44,7 @@ from hammer2_oracle.conform.output.divergence import (
     ScenarioDivergence,
     ScenarioProgram,
 )
+from hammer2_oracle.conform.output.operation_text import drawn_operation, rules_of
 from hammer2_oracle.conform.output.pictures import title
 from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison, heading, semantics_in_words
 from hammer2_oracle.conform.port.examination import Failed
@@ -53,6 +55,7 @@ from hammer2_oracle.conform.vote.baseline import OF_RESOLVE, Baseline
 from hammer2_oracle.decision.explanation import explain
 from hammer2_oracle.decision.kind import in_words
 from hammer2_oracle.decision.record import focus_read
+from hammer2_oracle.decision.rules import broken
 from hammer2_oracle.terminal.restrictions import (
     Gap,
     Restriction,
@@ -113,6 +116,18 @@ class Report:
     baseline: Baseline | None = None
     properties: PropertyJudge | None = None
     """The verdicts on the properties of resolve, if they take the place of the comparison."""
+    uses_contracts: bool = False
+    """Whether the contracts take the place of the comparison for the operations."""
+    explanations: dict[tuple[object, ...], str] = field(default_factory=dict)
+    """For each class of difference in an operation, the verdict of the contracts."""
+
+    def explanation(self, judgement: AnyJudgement) -> list[str]:
+        """Return the line that says whether a difference from the reference breaks a rule, if one is needed."""
+        if isinstance(judgement, Judgement) and not self.baseline and isinstance(judgement.reply, Answer):
+            got = judgement.reply.verdict
+            if got is not None and not broken(judgement.configuration, judgement.expected, got):
+                return ["this answer violates no further property of one call; --properties-only tests the properties"]
+        return [self.explanations[judgement.kind]] if judgement.kind in self.explanations else []
 
     @property
     def criterion(self) -> Criterion:
@@ -139,6 +154,8 @@ class Report:
         ]
 
     def _of_the_properties(self) -> Iterator[Restriction]:
+        if self.uses_contracts:
+            yield Restriction("operations by their contracts only", "--properties-only")
         if self.baseline and self.properties:
             yield from self.baseline.restrictions(self.properties.verdicts, self.accepted)
             if untested := [name for name in OF_RESOLVE if name not in self.properties.verdicts]:
@@ -252,7 +269,7 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
     rows = [*_rows(report, details + commands)]
     failures = zip_longest(report.tally.first[: len(divergences)], divergences, kept)
     for number, (judgement, divergence, path) in enumerate(failures, 1):
-        drawing = [*drawn(judgement, report.semantics)] if judgement else []
+        drawing = [*drawn(judgement, report.semantics), *report.explanation(judgement)] if judgement else []
         message = divergence.detail or _failure_message(divergence)
         file = str(path or "")
         rows.append(
@@ -276,12 +293,12 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
 
 def _is_compared(report: Report) -> bool:
     """Return whether answers are compared with the reference. Those of a cluster are not."""
-    return not report.properties and not {"resolve", "operations"}.isdisjoint(report.introduction.parts)
+    return not report.baseline and not {"resolve", "operations"}.isdisjoint(report.introduction.parts)
 
 
 def _known_defects(report: Report) -> list[str]:
     """Return the findings that remain in the semantics under which a port has passed."""
-    if report.status != ExitStatus.AGREE or not _is_compared(report):
+    if report.status != ExitStatus.AGREE or not (_is_compared(report) or report.uses_contracts):
         return []
     is_about_operations = "operations" in report.introduction.parts or is_repaired(report.semantics)
     return [
@@ -329,7 +346,7 @@ def _failure_message(divergence: AnyDivergence) -> str:
     if isinstance(divergence, Divergence):
         return "; ".join(divergence.rules[:2]) if divergence.by_properties else f"{', '.join(divergence.fields)} differ"
     if isinstance(divergence, OperationDivergence):
-        return f"{divergence.field} differ"
+        return divergence.rules[0] if divergence.chain_layer else f"{divergence.field} differ"
     return f"expected {divergence.expected}, got {divergence.got}"
 
 
@@ -345,12 +362,15 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
         yield f"shown by no answer, so assumed as claimed: {', '.join(report.untold)}"
     if _is_compared(report):
         yield f"compared with {semantics_in_words(report.described)}"
+    if report.uses_contracts:
+        yield f"the operations are judged by the contracts of {report.described}"
     yield from _about_known_defects(report)
     if report.properties:
         yield from (f"{verdict}: {name}" for name, verdict in report.properties.verdicts.items() if verdict != HOLDS)
     for judgement, path in zip_longest(report.tally.first, kept):
         yield ""
         yield from drawn(judgement, report.semantics)
+        yield from (f"    {line}" for line in report.explanation(judgement))
         if not (isinstance(judgement, ScenarioJudgement) or judgement.is_real):
             yield "    no real PFS is configured like this, and none that was tried fails in this way"
         if path:
@@ -375,31 +395,10 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
 def drawn(judgement: AnyJudgement, semantics: Semantics) -> Iterator[str]:
     """Yield the lines that describe a failure."""
     if isinstance(judgement, OperationJudgement):
-        return _drawn_operation(judgement)
+        return drawn_operation(judgement)
     if isinstance(judgement, ScenarioJudgement):
         return drawn_scenario(judgement)
     return _drawn_decision(judgement, semantics)
-
-
-def _drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
-    """Yield the initial state, the expected calls with their answers, and the first difference."""
-    performance, reply, standing = judgement[:3]
-    question = performance.question
-    detail = {ProtocolError: f": {reply}", Failed: f": {getattr(reply, 'reason', '')}"}.get(type(reply), "")
-    yield f"{call_of(question)}: {standing.value}{detail}"
-    yield from (f"    {line}" for line in drawn_objects(question, judgement.field))
-    for n, (call, answer_lines) in enumerate(zip(performance.calls, answers(question, performance.calls), strict=True)):
-        wrong = judgement.field.startswith(f"calls[{n}]")
-        yield f"    {'>' if wrong else ' '} calls[{n}]: {in_json(wire_format(call))}"
-        yield from (f"          {line}" for line in answer_lines)
-    if judgement.field:
-        expected = value_of(judgement.field, judgement.expected, performance.calls)
-        got = value_of(judgement.field, judgement.got, performance.calls)
-        yield f"    {judgement.field}: expected {expected}, got {got}"
-        if judgement.like:
-            older = " of the first set, `repaired`" if "the repaired operations" in judgement.like else ""
-            yield f"    this matches {' and '.join(judgement.like)}{older}"
-        yield from (f"    claim: {rule}" for rule in rules(question.op))
 
 
 def _drawn_decision(judgement: Judgement, semantics: Semantics) -> Iterator[str]:
@@ -494,7 +493,10 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
             right=judgement.expected,
             got=judgement.got,
             like=[*(judgement.like or ())],
-            rules=rules(judgement.performance.question.op) if judgement.standing is CaseResult.DIFFERS else [],
+            rules=[*report.explanation(judgement), *rules_of(judgement)],
+            has_notices=judgement.has_notices,
+            chain_layer=judgement.case.layer if isinstance(judgement, ContractJudgement) else msgspec.UNSET,
+            made=[*judgement.made],
             **common,
         )
     if isinstance(judgement, ScenarioJudgement):

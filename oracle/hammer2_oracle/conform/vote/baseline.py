@@ -42,6 +42,11 @@ class Baseline:
         return self._known if self._path else None
 
     @property
+    def has_a_file(self) -> bool:
+        """Whether the port may violate more than the reference does."""
+        return self._path is not None
+
+    @property
     def options(self) -> list[str]:
         """The arguments that select this test."""
         if self._path is None:

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from hammer2_proofs.original.operations.chain_model import QUESTIONS
+from hammer2_proofs.original.operations.chain_model import QUESTIONS, Answered
 from hammer2_proofs.support.machines import StaleStepError
 
 Faults = dict[str, str]
@@ -75,6 +75,18 @@ class NamedAnswers(RandomAnswers):
 
 def _numbered(first_place: str, number: int) -> str:
     return first_place if number == 1 else f"{first_place}{_NUMBER}{number}"
+
+
+def faults_among(answered: Sequence[Answered]) -> Faults:
+    """Name the faults among the answers of one step."""
+    asked = Counter[str]()
+    faults = {}
+    for node, question, answer in answered:
+        first_place = f"node {node}: {question}"
+        asked[first_place] += 1
+        if answer != QUESTIONS[question][0]:
+            faults[_numbered(first_place, asked[first_place])] = answer
+    return faults
 
 
 def simpler_faults(faults: Faults) -> Iterator[Faults]:

@@ -1,5 +1,6 @@
 """The results of rdata, wdata and load_async."""
 
+from collections.abc import Sequence
 from typing import Any, Protocol
 
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, focus_of, members_of
@@ -88,7 +89,7 @@ def data_in_memory_is_delivered_at_once(OLD: Old) -> bool:
     if not OLD.sources:
         return iocb.chain is None and iocb.error != 0
     is_in_memory: bool = OLD.sources.get(iocb.chain, False)
-    return is_in_memory and (iocb.chain.data is not None or iocb.dio == bytes(iocb.chain.bytes))
+    return is_in_memory and not iocb.error and (iocb.chain.data is not None or iocb.dio == bytes(iocb.chain.bytes))
 
 
 def data_that_is_not_in_memory_is_read(OLD: Old) -> bool:
@@ -101,3 +102,20 @@ def a_load_fails_only_after_reading_every_source(cluster: LoadingView, OLD: Old)
     read = {iocb.chain for iocb in _control_blocks(OLD, "io_getblk")}
     has_failed = read and cluster.iocb.error and cluster.iocb.chain is None
     return not has_failed or read == OLD.sources.keys()
+
+
+def a_load_delivers_its_first_good_read_once(
+    ptr: object, reads: Sequence[Any], deliveries: Sequence[Any], OLD: Old
+) -> bool:
+    """It delivers an error only after every source has failed. This holds later, once all reads have ended.
+
+    reads: the control block at the end of each read. deliveries: those that the caller's callback has got.
+    """
+    if len(deliveries) != 1 or any(read.chain not in OLD.sources for read in reads):
+        return False
+    [delivered] = deliveries
+    if delivered.ptr is not ptr:
+        return False
+    if good := [read for read in reads if not read.error]:
+        return not delivered.error and (delivered.chain, delivered.lbase) == (good[0].chain, good[0].lbase)
+    return delivered.error != 0 and delivered.chain is None and {read.chain for read in reads} == OLD.sources.keys()

@@ -21,6 +21,18 @@ class Call(NamedTuple):
     result: Any = None
 
 
+class Search(NamedTuple):
+    """The arguments of a search."""
+
+    key_beg: int
+    key_end: int
+    flags: int
+    start: ChainView
+    """The directory or the block table at which it began."""
+    after: ChainView | None
+    """The element that a next continues from, and None for a lookup."""
+
+
 class LogView(Protocol):
     """A chain layer that logs one client's calls."""
 
@@ -45,6 +57,14 @@ class Before(NamedTuple):
     refs: int
     flags: int
     pmp: PfsView | None
+    error: int
+
+    def still_describes(self, cluster: ClusterView) -> bool:
+        """Return whether the cluster has the same occupied slots and the same verdict."""
+        members = members_of(cluster)
+        focus = self.focus if self.focus_slot is None else members.get(self.focus_slot)
+        is_same_verdict = cluster.focus is focus and (cluster.flags, cluster.error) == (self.flags, self.error)
+        return is_same_verdict and members.keys() == self.members.keys()
 
     @property
     def focus_slot(self) -> int | None:
@@ -72,7 +92,7 @@ class Entry:
         self._first_call: Final = len(self._calls)
         self._first_gain: Final = len(self._gains)
         self.before: Final = {
-            given: Before(members_of(given), focus_of(given), given.refs, given.flags, given.pmp)
+            given: Before(members_of(given), focus_of(given), given.refs, given.flags, given.pmp, given.error)
             for given in (cluster, cparent, ocluster, supplied)
             if given is not None
         }

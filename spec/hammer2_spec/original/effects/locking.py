@@ -3,15 +3,15 @@
 from collections.abc import Iterable
 
 from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_locked
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_locked, members_of
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.vocabulary import BrefType, Resolve
 
 
 def are_locked_as(chains: Iterable[ChainView], how: int, old: Old) -> bool:
-    """Return whether the operation's last lock of each chain had these Resolve flags."""
+    """Return whether the operation's last lock of each chain had these Resolve flags, with or without NOREF."""
     locks = old.entry.last_calls("lock")
-    return all(chain in locks and locks[chain].arguments == (how,) for chain in chains)
+    return all(chain in locks and not (locks[chain].arguments[0] ^ how) & ~Resolve.NOREF for chain in chains)
 
 
 def only_a_block_table_votes_with_another_tid(on: RunnerView, chain: ChainView, result: int) -> bool:
@@ -22,7 +22,7 @@ def only_a_block_table_votes_with_another_tid(on: RunnerView, chain: ChainView, 
 
 
 def the_verdict_is_the_specified_one(on: RunnerView, cluster: ClusterView) -> bool:
-    """The focus, the error and all six flags are those of the specification."""
+    """The error and all six flags are those of the specification. The focus may be any of several equal members."""
     return quorum_rules.is_resolved(on, cluster)
 
 
@@ -34,6 +34,16 @@ def each_member_is_locked_in_the_requested_mode(cluster: ClusterView, how: int, 
 def a_locked_cluster_is_resolved(on: RunnerView, cluster: ClusterView, result: int) -> bool:
     """The decision follows the locks, so it sees their errors."""
     return result != 0 or quorum_rules.is_resolved(on, cluster)
+
+
+def a_lock_fails_only_if_the_members_cannot_serve(on: RunnerView, cluster: ClusterView, result: int, OLD: Old) -> bool:
+    """The result is the vote's error. A lock may clear an earlier error, so an untried member counts as sound."""
+    if result == 0:
+        return True
+    members, tried = members_of(cluster), OLD.entry.last_calls("lock")
+    failed = [slot for slot, chain in members.items() if chain.error and chain in tried]
+    can_serve = quorum_rules.readable_among(on, cluster, members, failed)
+    return not can_serve and result == quorum_rules.specified_verdict(on, cluster).error
 
 
 def a_lock_with_hard_access_has_a_quorum_at_the_focus(on: RunnerView, cluster: ClusterView, result: int) -> bool:

@@ -9,11 +9,12 @@ from collections.abc import Collection, Hashable, Mapping
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
-from hammer2_spec.original.effects.entry import Call, Old
+from hammer2_spec.original.effects.entry import Before, Call, Old
 from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived
-from hammer2_spec.original.effects.locking import are_locked_as
-from hammer2_spec.original.quorum_rules import DECIDING_ALONE, is_majority, is_resolved, readable_slots, type_in
-from hammer2_spec.vocabulary import BrefFlag, BrefType, Lookup, Resolve
+from hammer2_spec.original.effects.lock_order import covers, key_after
+from hammer2_spec.original.effects.locking import a_lock_fails_only_if_the_members_cannot_serve, are_locked_as
+from hammer2_spec.original.quorum_rules import DECIDING_ALONE, is_majority, is_resolved, type_in
+from hammer2_spec.vocabulary import BrefFlag, Lookup, Resolve
 
 Found = tuple[ClusterView | None, int]
 """The element and the key_next that a search returns."""
@@ -48,6 +49,11 @@ def deciding_focus(on: RunnerView, cluster: ClusterView) -> int | None:
     return _focus_slot(cluster)
 
 
+def deciding_foci(on: RunnerView, cluster: ClusterView) -> list[int | None]:
+    """Return ``deciding_focus``, and the other slots that a first vote may choose."""
+    return [deciding_focus(on, cluster), *quorum_rules.permitted_foci(on, cluster, _focus_slot(cluster))]
+
+
 def _shared(flags: int) -> int:
     return Resolve.SHARED if flags & Lookup.SHARED else 0
 
@@ -79,6 +85,13 @@ def a_parent_with_a_sound_majority_is_served(on: RunnerView, cparent: ClusterVie
     return quorum_rules.a_sound_majority_is_served(on, result or cparent)
 
 
+def the_result_is_that_of_a_lock(on: RunnerView, cparent: ClusterView, result: ClusterView | None, OLD: Old) -> bool:
+    """It is resolved. Only a failure gives the parent an error, and only if the members cannot serve."""
+    if result is None:
+        return a_lock_fails_only_if_the_members_cannot_serve(on, cparent, cparent.error, OLD)
+    return is_resolved(on, result) and not result.error and cparent.error in (0, OLD.entry.before[cparent].error)
+
+
 def the_result_has_the_members_of_the_parent(cparent: ClusterView, result: ClusterView | None) -> bool:
     """Each chain is in the same slot."""
     return result is None or members_of(result) == members_of(cparent)
@@ -101,9 +114,19 @@ def scanning_slots(
     on: RunnerView, parents: Mapping[int, ChainView], elements: Mapping[int, ChainView], key_end: int
 ) -> Collection[int] | None:
     """Return the slots to which ``next`` is limited, or None. With rejoined_scans, all search any further keys."""
+    return None if on.semantics.rejoined_scans and _has_a_rest(parents, elements, key_end) else list(elements)
+
+
+def _has_a_rest(parents: Mapping[int, ChainView], elements: Mapping[int, ChainView], key_end: int) -> bool:
     is_embedded = any(parents.get(slot) is chain for slot, chain in elements.items())
-    has_a_rest = any(chain.bref.key + 2**chain.bref.keybits <= key_end for chain in elements.values())
-    return None if on.semantics.rejoined_scans and has_a_rest and not is_embedded else list(elements)
+    return not is_embedded and any(key_after(chain) <= key_end for chain in elements.values())
+
+
+def _ends_without_a_search(cparent: ClusterView, cluster: ClusterView | None, key_end: int, old: Old) -> bool:
+    """A scan need not ask any node once its range is exhausted."""
+    if cluster is None or old.entry.calls("search"):
+        return False
+    return not _has_a_rest(old.entry.before[cparent].members, old.entry.before[cluster].members, key_end)
 
 
 def _searches(cparent: ClusterView, old: Old) -> dict[int, Call]:
@@ -156,55 +179,127 @@ def the_result_is_the_least_agreed_element_in_the_range(
 ) -> bool:
     """The nodes got the caller's range and flags. None without an error means that they agree on an empty range."""
     element, _ = result
-    if element is None and cparent.error:
+    if element is None and (cparent.error or _ends_without_a_search(cparent, cluster, key_end, OLD)):
         return True
     searches = {}
     for slot, call in _searches(cparent, OLD).items():
-        rejoins_a_scan = cluster is not None and slot not in OLD.entry.before[cluster].members  # at a key of its own
-        if call.arguments[1:] == (key_end, flags) and (call.arguments[0] == key_beg or rejoins_a_scan):
+        begins_rightly = cluster is not None or call.arguments[0] == key_beg  # a scan begins behind its element
+        if begins_rightly and call.arguments[1:3] == (key_end, flags):
             searches[slot] = call
     agreed = [chain for chain, _ in _agreed(on, cparent, searches).values()]
     return None in agreed if element is None else all(chain in agreed for chain in chains_of(element))
 
 
-def a_search_fails_exactly_without_an_agreed_answer(on: RunnerView, cparent: ClusterView, OLD: Old) -> bool:
-    """The parent then has an error and no access. Otherwise it keeps its focus, and is resolved if it lost a member."""
+def each_node_searches_the_rest_of_the_range(
+    cparent: ClusterView, key_beg: int, key_end: int, flags: int, OLD: Old, cluster: ClusterView | None = None
+) -> bool:
+    """A scan continues from the node's own element, or looks up the following key. A wrong query loses a sound node."""
+    parents = OLD.entry.before[cparent].members
+    elements = {} if cluster is None else OLD.entry.before[cluster].members
+    for slot, call in _searches(cparent, OLD).items():
+        first_key, last_key, own_flags, _, after = call.arguments
+        if after is not None:
+            begins_rightly = after is elements.get(slot)
+        elif cluster is None:
+            begins_rightly = first_key == key_beg
+        else:
+            begins_rightly = _has_a_rest(parents, elements, key_end) and first_key in map(key_after, elements.values())
+        if not begins_rightly or (last_key, own_flags) != (key_end, flags):
+            return False
+    return True
+
+
+def failed_slots(cparent: ClusterView) -> set[int]:
+    """Return the members that have an error."""
+    return {slot for slot, chain in members_of(cparent).items() if chain.error}
+
+
+def _failed_before_the_search(on: RunnerView, cparent: ClusterView, first_key: int, key_end: int, old: Old) -> set[int]:
+    """An ascent may give or clear an error. With kept_unreadable, a bad block fails only the searches below it."""
+    locks = old.entry.last_calls("lock")
+    failed = set()
+    for slot, chain in old.entry.before[cparent].members.items():
+        if ascent := locks.get(rules.owner_of(chain)):
+            has_failed = ascent.has_failed
+        else:
+            must_ascend = on.semantics.kept_unreadable and not covers(chain, first_key, key_end)
+            has_failed = slot in old.failed_slots and not must_ascend
+        if has_failed:
+            failed.add(slot)
+    return failed
+
+
+def exactly_the_readable_members_are_asked(
+    on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> bool:
+    """A search may give up early only if no answer can win any more. A refused parent stays refused."""
+    before = OLD.entry.before[cparent]
+    elements = {} if cluster is None else OLD.entry.before[cluster].members
+    first_key = min(map(key_after, elements.values()), default=key_beg)
+    failed = _failed_before_the_search(on, cparent, first_key, key_end, OLD)
+    by_the_last_vote = quorum_rules.readable_among(on, cparent, before.members, failed, before.flags)
+    by_a_new_vote = set() if before.error else quorum_rules.readable_among(on, cparent, before.members, failed)
+    searches = _searches(cparent, OLD)
+    if not searches.keys() <= by_the_last_vote | by_a_new_vote:
+        return False
+
+    scanning = None if cluster is None else scanning_slots(on, before.members, elements, key_end)
+    readable = by_the_last_vote & by_a_new_vote
+    unasked = set(asked_slots(readable, scanning)) - searches.keys()
+    if not cparent.error:
+        return not unasked or _ends_without_a_search(cparent, cluster, key_end, OLD)
+    votes = {slot: element_of(call.result[0]) for slot, call in searches.items() if not call.has_failed}
+    foci = [slot for slot in (_focus_slot(cparent), *OLD.focus_slots, *readable) if slot in readable]
+    possible_votes = [votes | dict.fromkeys(unasked, answer) for answer in (None, *votes.values())]
+    return not foci or not any(winning_slots(on, cparent, foci[0], possible) for possible in possible_votes)
+
+
+def a_search_fails_exactly_without_an_agreed_answer(
+    on: RunnerView, cparent: ClusterView, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> bool:
+    """The parent then has an error and no access. Otherwise it keeps its focus, and is resolved if members changed."""
+    before = OLD.entry.before[cparent]
+    if _ends_without_a_search(cparent, cluster, key_end, OLD):
+        return bool(cparent.error or not before.error)
     if not _agreed(on, cparent, _searches(cparent, OLD)):
         return cparent.error != 0 and rules.an_error_grants_no_access(cparent)
-    before = OLD.entry.before[cparent]
-    if members_of(cparent).keys() == before.members.keys() and _focus_slot(cparent) == before.focus_slot:
+    needs_a_vote = rules.marked_slots(on.semantics, cparent) or failed_slots(cparent) != OLD.failed_slots
+    if before.still_describes(cparent) and not needs_a_vote:
         return cparent.error == 0
-    return is_resolved(on, cparent, OLD.focus_slot)
+    return any(is_resolved(on, cparent, slot) for slot in OLD.focus_slots)
 
 
-def exactly_the_readable_members_that_agree_stay(
-    on: RunnerView, cparent: ClusterView, key_end: int, result: Found, OLD: Old, cluster: ClusterView | None = None
-) -> bool:
-    """Only readable members are asked. The outvoted leave both clusters, and with kept_unreadable no other leaves."""
-    if cparent.error:
-        return True
+def exactly_the_readable_members_that_agree_stay(on: RunnerView, cparent: ClusterView, result: Found, OLD: Old) -> bool:
+    """The outvoted leave both clusters. Any other leaves the parent only after an error, without kept_unreadable."""
     element, _ = result
     searches = _searches(cparent, OLD)
     agreed = _agreed(on, cparent, searches).keys()
+    outvoted = {slot for slot, call in searches.items() if agreed and not call.has_failed} - agreed
     parents = OLD.entry.before[cparent].members
-    scanning = None if cluster is None else scanning_slots(on, parents, OLD.entry.before[cluster].members, key_end)
-    asked = set(asked_slots(readable_slots(on, cparent), scanning))
-    staying = searches.keys() & members_of(cparent).keys()
-    if on.semantics.kept_unreadable:
-        answered = {slot for slot, call in searches.items() if not call.has_failed}
-        if not parents.keys() - answered <= members_of(cparent).keys():
-            return False
-        staying &= answered
-    return staying == agreed == asked and (element is None or members_of(element).keys() == agreed)
+    departed = parents.keys() - members_of(cparent).keys()
+    if not on.semantics.kept_unreadable:
+        unreadable = {slot for slot, call in searches.items() if call.has_failed}
+        unreadable |= {slot for slot, chain in parents.items() if chain.error or rules.owner_of(chain).error}
+        departed -= unreadable - outvoted
+    return departed == outvoted and (element is None or members_of(element).keys() == agreed)
 
 
 def key_next_skips_no_element_of_any_member(cparent: ClusterView, result: Found, OLD: Old) -> bool:
-    """It is the least key_next of the element's members, and 0 if nothing is found."""
+    """It is behind the element, and at most the least key_next of its members. It is 0 if nothing is found.
+
+    After a failed vote, the caller may go on behind the disputed element, so every node that has found one counts.
+    """
     element, key_next = result
-    if element is None:
+    answers = dict(call.result for call in _searches(cparent, OLD).values())
+    if element is not None:
+        found = chains_of(element)
+    else:
+        found = [chain for chain in answers if chain is not None and cparent.error]
+    if not found:
         return cparent.error != 0 or key_next == 0
-    answers = [call.result for call in OLD.entry.calls("search")]
-    return bool(key_next == min(own for chain, own in answers if chain in chains_of(element)))
+    least: int = min(answers[chain] for chain in found)
+    is_embedded = found[0] in chains_of(cparent)
+    return key_next == least or (not is_embedded and min(map(key_after, found)) <= key_next < least)
 
 
 def the_element_is_resolved_and_follows_the_focus_of_the_parent(
@@ -215,7 +310,7 @@ def the_element_is_resolved_and_follows_the_focus_of_the_parent(
     if element is None:
         return True
     # An ascent resolves the parent before the vote, and the loss of a member does so afterwards.
-    focus_slots = OLD.focus_slot, _focus_slot(cparent)
+    focus_slots = *OLD.focus_slots, _focus_slot(cparent)
     return has_its_ddflag(element) and any(is_resolved(on, element, slot) for slot in focus_slots)
 
 
@@ -244,7 +339,7 @@ def the_cluster_is_reused_or_released(cluster: ClusterView, result: Found, OLD: 
 
 def the_child_is_resolved_and_keeps_its_focus(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
     """The focus moves only if another member is now better."""
-    return is_resolved(on, cluster, OLD.focus_slot)
+    return any(is_resolved(on, cluster, slot) for slot in OLD.focus_slots)
 
 
 def the_focus_of_the_parent_is_none_or_a_member(result: ClusterView) -> bool:
@@ -282,8 +377,7 @@ def no_child_is_held_while_the_first_parent_is_locked(cluster: ClusterView, OLD:
 
 
 def _directory_of(above: ChainView) -> Hashable:
-    while above.bref.type == BrefType.INDIRECT and above.parent is not None:
-        above = above.parent
+    above = rules.owner_of(above)
     return None if above.bref.flags & BrefFlag.PFSROOT else element_of(above)  # a root's key differs between nodes
 
 
@@ -295,21 +389,29 @@ def votes_on_the_directory(members: Mapping[int, ChainView], marked: Collection[
 
 def the_parent_is_the_agreed_directory(on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old) -> bool:
     """Members in another directory leave both clusters. Without agreement, the parent has an error and no access."""
-    before = OLD.entry.before[cluster]
+    return any(
+        _is_the_agreed_directory(on, cluster, result, OLD.entry.before[cluster], slot) for slot in OLD.focus_slots
+    )
+
+
+def _is_the_agreed_directory(
+    on: RunnerView, cluster: ClusterView, result: ClusterView, before: Before, focus_slot: int | None
+) -> bool:
     parents = {slot: chain.parent for slot, chain in before.members.items() if chain.parent is not None}
     votes = votes_on_the_directory(before.members, rules.marked_slots(on.semantics, cluster))
-    winners = winning_slots(on, cluster, OLD.focus_slot, votes)
+    winners = winning_slots(on, cluster, focus_slot, votes)
     if not winners:
-        return result.error != 0 and rules.an_error_grants_no_access(result)
+        return result.error != 0 and rules.an_error_grants_no_access(result) and members_of(cluster) == before.members
     outvoted = votes.keys() - winners
     return (
         members_of(result).keys() == parents.keys() - outvoted
         and members_of(cluster).keys() == before.members.keys() - outvoted
-        and is_resolved(on, result, OLD.focus_slot)
+        and is_resolved(on, result, focus_slot)
     )
 
 
 def the_parent_is_a_new_cluster_of_the_pfs_or_of_super_roots(cluster: ClusterView, result: ClusterView) -> bool:
-    """Above the root of a PFS, it has no PFS. It does not inherit the child's ddflag."""
+    """Above the root of a PFS, it has no PFS. ddflag is 0, or marks inodes."""
     is_above = any(chain.pmp is not cluster.pmp for chain in chains_of(result))
-    return result.pmp is (None if is_above else cluster.pmp) and result.refs == 1 and result.ddflag == 0
+    is_marked_rightly = result.ddflag == 0 or has_its_ddflag(result)
+    return result.pmp is (None if is_above else cluster.pmp) and result.refs == 1 and is_marked_rightly

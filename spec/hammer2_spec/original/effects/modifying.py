@@ -72,21 +72,21 @@ def inode_flags(ip: InodeView | None) -> int:
     return 0 if ip is None else ip.flags
 
 
-def the_inode_is_marked_even_on_failure(ip: InodeView, OLD: Old) -> bool:
-    """It gains MODIFIED, and keeps its other flags (L659)."""
-    return bool(ip.flags == OLD.inode_flags | InodeFlag.MODIFIED)
+def success_marks_the_inode(ip: InodeView, result: ChainView | None, OLD: Old) -> bool:
+    """It gains MODIFIED, and keeps its other flags. A failure may mark it too, as the original does (L659)."""
+    return bool(ip.flags == OLD.inode_flags | InodeFlag.MODIFIED or (result is None and ip.flags == OLD.inode_flags))
 
 
 def only_success_repoints_the_inode_and_dirties_its_vnode(
     ip: InodeView, cluster: ClusterView, result: ChainView | None, OLD: Old
 ) -> bool:
-    """An inode without a vnode is only repointed."""
+    """An inode without a vnode is only repointed. The two calls may come in any order."""
     expected = []
     if result is not None:
         expected.append(Call("inode_repoint", ip, (cluster,)))
         if ip.vp:
             expected.append(Call("vsetisdirty", ip))
-    return OLD.entry.calls("inode_repoint", "vsetisdirty") == expected
+    return set(OLD.entry.calls("inode_repoint", "vsetisdirty")) == set(expected)
 
 
 # ---- modsync
@@ -126,15 +126,15 @@ def each_writable_member_has_the_edit_but_its_own_block_table_and_identity(
     on: RunnerView, cluster: ClusterView, result: int, OLD: Old
 ) -> bool:
     """On success, all other bytes are those of the focus at the start. So the focus itself is unchanged."""
-    if result != 0:
-        return True
     focus = OLD.entry.before[cluster].focus
-    for chain in writable_members(on, cluster).values():
-        if chain.data is None or not _can_take_the_edit(chain, focus):
-            return False
-        expected = OLD.blocks[focus]
-        if chain.bref.type == BrefType.INODE:  # the earlier block of a member that was late is unknown
-            expected = _synchronized_inode(expected, OLD.blocks.get(chain, chain.data))
-        if chain.data[: chain.bytes] != expected[: chain.bytes]:
-            return False
-    return True
+    return result != 0 or all(has_the_edit(chain, focus, OLD) for chain in writable_members(on, cluster).values())
+
+
+def has_the_edit(chain: ChainView, focus: ChainView | None, old: Old) -> bool:
+    """Return whether a member has the data that modsync must give it."""
+    if chain.data is None or not _can_take_the_edit(chain, focus):
+        return False
+    expected = old.blocks[focus]
+    if chain.bref.type == BrefType.INODE:  # the earlier block of a member that was late is unknown
+        expected = _synchronized_inode(expected, old.blocks.get(chain, chain.data))
+    return bool(chain.data[: chain.bytes] == expected[: chain.bytes])

@@ -3,9 +3,10 @@
 from typing import NamedTuple
 
 from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
 from hammer2_spec.original.effects import writing
 from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.original.effects.lookups import winning_slots
 from hammer2_spec.original.effects.modifying import BLOCK_TABLE, OP_FLAGS, PFS_CLID, PFS_FSID, PFS_SUBTYPE, PFS_TYPE
 from hammer2_spec.vocabulary import BrefFlag, Delete, Insert, OpFlag, PfsSubtype, PfsType
 
@@ -15,6 +16,7 @@ class _Snapshot(NamedTuple):
     root: ChainView
     data: bytes
     tid: int
+    flags: int
 
 
 def _snapshots(ocluster: ClusterView, old: Old) -> list[_Snapshot]:
@@ -22,6 +24,21 @@ def _snapshots(ocluster: ClusterView, old: Old) -> list[_Snapshot]:
     created, flushed = old.entry.last_calls("inode_create"), old.entry.last_calls("flush")
     roots = {source: created[source.hmp].result for source in chains_of(ocluster) if source.hmp in created}
     return [_Snapshot(source, root, *flushed[root].arguments) for source, root in roots.items() if root in flushed]
+
+
+def is_a_root(ocluster: ClusterView) -> bool:
+    """Return whether the source is the root of a PFS. The rules of progress and of locks cover no other snapshot."""
+    return all(chain.bref.flags & BrefFlag.PFSROOT for chain in chains_of(ocluster))
+
+
+def writable_roots(on: RunnerView, ocluster: ClusterView) -> dict[int, ChainView]:
+    """Return the members that must take the snapshot unless they fail."""
+    return writing.writable_members(on, ocluster) if is_a_root(ocluster) else {}
+
+
+def _failed_nodes(old: Old) -> set[int | None]:
+    nodes = {call.target.hmp for call in old.entry.calls("lock", "modify") if call.has_failed}
+    return nodes | {call.target for call in old.entry.calls("inode_create") if call.has_failed}
 
 
 def hard_access_has_a_quorum_at_the_focus(on: RunnerView, ocluster: ClusterView) -> bool:
@@ -39,22 +56,38 @@ def success_leaves_write_access(ocluster: ClusterView, result: int) -> bool:
     return writing.success_leaves_write_access(ocluster, result)
 
 
-def a_snapshot_fails_exactly_if_it_loses_its_access(ocluster: ClusterView, result: int, OLD: Old) -> bool:
-    """The result is that of any other write."""
-    return writing.a_write_fails_exactly_if_it_loses_its_access(ocluster, result, OLD)
+def a_snapshot_fails_exactly_if_too_few_members_take_it(
+    on: RunnerView, ocluster: ClusterView, result: int, OLD: Old
+) -> bool:
+    """It may also fail with a member that decides alone. On success, only members that have failed leave."""
+    failed = _failed_nodes(OLD)
+    sound = {slot for slot, chain in OLD.able.items() if chain.hmp not in failed}
+    if result == 0:
+        sources = [made.source for made in _snapshots(ocluster, OLD)]
+        took = {slot for slot, chain in members_of(ocluster).items() if chain in sources}
+        has_access = ocluster.flags & writing.granted_access(OLD) != 0
+        return has_access and sound <= took and quorum_rules.are_enough(on, ocluster, took)
+    is_possible = all(winning_slots(on, ocluster, focus, dict.fromkeys(sound)) for focus in OLD.focus_slots)
+    return not is_possible and result == writing.error_of_a_refusal(ocluster)
+
+
+def the_source_is_resolved_and_keeps_its_focus(on: RunnerView, ocluster: ClusterView, OLD: Old) -> bool:
+    """The rule is that of any other write."""
+    return writing.the_cluster_is_resolved_and_keeps_its_focus(on, ocluster, OLD)
 
 
 def exactly_the_writable_members_have_a_flushed_snapshot(
     on: RunnerView, ocluster: ClusterView, result: int, OLD: Old
 ) -> bool:
-    """This holds on success. A node on which the snapshot has failed is no member any more."""
-    sources = [made.source for made in _snapshots(ocluster, OLD) if made.root.parent is not None]
-    return result != 0 or sources == list(writing.writable_members(on, ocluster).values())
+    """This holds on success. A node on which the snapshot has failed may stay, because its source is unchanged."""
+    sources = {made.source for made in _snapshots(ocluster, OLD) if made.root.parent is not None}
+    writable, failed = set(writing.writable_members(on, ocluster).values()), _failed_nodes(OLD)
+    return result != 0 or (sources <= writable and all(chain.hmp in failed for chain in writable - sources))
 
 
 def each_snapshot_has_the_content_and_tid_of_its_own_node(ocluster: ClusterView, OLD: Old) -> bool:
     """A block table holds the offsets of one disk, so it must not come from another node (L1190-1193)."""
-    for source, root, data, tid in _snapshots(ocluster, OLD):
+    for source, root, data, tid, _ in _snapshots(ocluster, OLD):
         if _is_below(root, source):
             continue  # the snapshot of a super-root changes its own source
         if source.data is None or data[BLOCK_TABLE] != source.data[BLOCK_TABLE] or tid != source.bref.mirror_tid:
@@ -69,10 +102,27 @@ def _is_below(chain: ChainView, ancestor: ChainView) -> bool:
 def each_snapshot_is_the_root_of_a_master_pfs_of_that_name(ocluster: ClusterView, name: str, OLD: Old) -> bool:
     """Its inode and its blockref both mark it as a root, and its subtype as a snapshot (L1158-1180)."""
     for made in _snapshots(ocluster, OLD):
-        is_root = made.root.bref.flags & BrefFlag.PFSROOT and made.data[OP_FLAGS] & OpFlag.PFSROOT
+        is_root = made.flags & BrefFlag.PFSROOT and made.data[OP_FLAGS] & OpFlag.PFSROOT
         if not is_root or (*made.data[PFS_TYPE], *made.data[PFS_SUBTYPE]) != (PfsType.MASTER, PfsSubtype.SNAPSHOT):
             return False
     return all(call.arguments == (name, Insert.PFSROOT) for call in OLD.entry.calls("inode_create"))
+
+
+def each_snapshot_is_modified_and_keeps_its_other_flags(ocluster: ClusterView, OLD: Old) -> bool:
+    """A flush writes no edit of a chain that was not modified."""
+    new_inodes = OLD.entry.last_calls("new inode")
+    for made in _snapshots(ocluster, OLD):
+        data, flags = new_inodes[made.root].arguments
+        if (made.data[OP_FLAGS], made.flags) != (data[OP_FLAGS] | OpFlag.PFSROOT, flags | BrefFlag.PFSROOT):
+            return False
+        if made.root not in OLD.entry.last_calls("modify"):
+            return False
+    return True
+
+
+def each_new_inode_is_unlocked(OLD: Old) -> bool:
+    """An inode has a lock of its own, besides that of its cluster."""
+    return len(OLD.entry.calls("inode_unlock_ex")) == len(OLD.entry.calls("new inode"))
 
 
 def all_snapshots_share_two_new_ids(ocluster: ClusterView, OLD: Old) -> bool:

@@ -3,13 +3,22 @@
 from collections.abc import Mapping
 
 from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, can_be_written, chains_of, is_locked
+from hammer2_spec.original.cluster_rules import (
+    ChainView,
+    ClusterView,
+    RunnerView,
+    can_be_written,
+    chains_of,
+    is_locked,
+    sound_members,
+)
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived
 from hammer2_spec.original.effects.writing import (
     granted_access,
     have_taken,
     success_marks_every_node_that_lacks_the_write,
+    taking_slots,
     writable_members,
 )
 from hammer2_spec.vocabulary import Delete
@@ -111,17 +120,35 @@ def writable_parents(on: RunnerView, cparent: ClusterView, supplied: ClusterView
     return list(writable_members(on, cparent, supplied))
 
 
-def a_writable_parent_stays_exactly_if_it_takes_the_element(cparent: ClusterView, OLD: Old) -> bool:
-    """Each is asked. One that has failed lacks the element, so it must not vote on the directory again."""
+def a_writable_parent_stays_exactly_if_it_takes_the_element(
+    on: RunnerView, cparent: ClusterView, result: Created, OLD: Old
+) -> bool:
+    """On success, each was asked. One that has failed must not vote on the directory again: it leaves, or is marked."""
+    error, cluster = result
     calls = OLD.entry.last_calls("create")
-    items = [cparent.array[slot] for slot in OLD.able]
-    return all(item in calls and calls[item].has_failed == (item.chain is None) for item in items)
+    for slot in OLD.able:
+        call = calls.get(cparent.array[slot])
+        if call is None:
+            holds = bool(error) and cparent.array[slot].chain is not None
+        elif call.has_failed:
+            holds = bool(error) or slot not in sound_members(on.semantics, cparent)
+        else:
+            is_in_the_element = cluster is None or cluster.array[slot].chain is call.result
+            holds = is_in_the_element and cparent.array[slot].chain is not None
+        if not holds:
+            return False
+    return True
 
 
-def a_creation_fails_only_if_it_loses_its_access(result: Created, OLD: Old) -> bool:
-    """Too few members are left in the parent, or in the supplied cluster."""
+def a_creation_fails_only_if_too_few_members_take_it(
+    on: RunnerView, cparent: ClusterView, result: Created, OLD: Old
+) -> bool:
+    """It also fails if the parent or the supplied cluster loses its access."""
     error, _ = result
-    return not error or any(not cluster.flags & granted_access(OLD) for cluster in OLD.entry.before)
+    if not error or any(not cluster.flags & granted_access(OLD) for cluster in OLD.entry.before):
+        return True
+    failed = [item for item, call in OLD.entry.last_calls("create").items() if call.has_failed]
+    return not quorum_rules.are_enough(on, cparent, [slot for slot in OLD.able if cparent.array[slot] not in failed])
 
 
 def a_failed_creation_is_undone(supplied: ClusterView | None, result: Created, OLD: Old) -> bool:
@@ -151,9 +178,12 @@ def each_writable_member_is_under_the_parent_at_the_new_key(
     return _are_attached(members, cparent, expected) and have_taken(members, "rename", (flags,), OLD)
 
 
-def a_member_that_fails_leaves_the_parent_too(cparent: ClusterView, cluster: ClusterView, OLD: Old) -> bool:
-    """Its directory lacks the element, so it must not vote on that directory again."""
-    return all((cluster.array[slot].chain is None) == (cparent.array[slot].chain is None) for slot in OLD.able)
+def a_member_that_fails_leaves_the_parent_too(
+    on: RunnerView, cparent: ClusterView, cluster: ClusterView, OLD: Old
+) -> bool:
+    """Its directory lacks the element, so it must not vote on that directory again. A mark does as well."""
+    members, parents = sound_members(on.semantics, cluster), sound_members(on.semantics, cparent)
+    return not taking_slots(cluster, OLD) or all((slot in members) == (slot in parents) for slot in OLD.able)
 
 
 def each_writable_member_is_deleted(on: RunnerView, cluster: ClusterView, flags: int, result: int, OLD: Old) -> bool:

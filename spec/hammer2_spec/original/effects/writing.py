@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, can_be_written, members_of
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import is_resolved, writable_slots
+from hammer2_spec.original.quorum_rules import are_enough, is_resolved, writable_slots
 from hammer2_spec.original.semantics import SEED
 from hammer2_spec.vocabulary import CLUSTER_WROK, Error, PfsType
 
@@ -56,14 +56,34 @@ def a_write_fails_exactly_if_it_loses_its_access(cluster: ClusterView, result: i
     return result == error_of_a_refusal(cluster)
 
 
+def taking_slots(cluster: ClusterView, old: Old) -> set[int]:
+    """Return the members whose last call has succeeded."""
+    calls = {call.target: call for call in old.entry.calls("modify", "resize", "rename", "delete")}
+    members = old.entry.before[cluster].members
+    return {slot for slot, chain in members.items() if chain in calls and not calls[chain].has_failed}
+
+
+def a_write_fails_exactly_if_too_few_members_take_it(
+    on: RunnerView, cluster: ClusterView, result: int, OLD: Old
+) -> bool:
+    """The cluster then loses its access, unless the write has changed none of the members that are still writable."""
+    if a_write_fails_exactly_if_it_loses_its_access(cluster, result, OLD):
+        return True
+    failed = [call.target for call in OLD.entry.calls("modify", "resize", "rename", "delete") if call.has_failed]
+    is_hopeless = not are_enough(on, cluster, [slot for slot, chain in OLD.able.items() if chain not in failed])
+    is_unchanged = taking_slots(cluster, OLD).isdisjoint(writable_slots(on, cluster))
+    return is_hopeless and is_unchanged and result == error_of_a_refusal(cluster)
+
+
 def error_of_a_refusal(cluster: ClusterView) -> int:
     """Return the error that a call reports if the cluster cannot serve it."""
     return cluster.error or Error.INCOMPLETE
 
 
 def the_cluster_is_resolved_and_keeps_its_focus(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
-    """The focus moves only if another member is now better."""
-    return is_resolved(on, cluster, OLD.entry.before[cluster].focus_slot)
+    """The focus moves only if another member is now better. A write without access may be refused without a vote."""
+    before = OLD.entry.before[cluster]
+    return is_resolved(on, cluster, before.focus_slot) or (not granted_access(OLD) and before.still_describes(cluster))
 
 
 def the_parent_is_resolved_and_keeps_its_focus(on: RunnerView, cparent: ClusterView, OLD: Old) -> bool:

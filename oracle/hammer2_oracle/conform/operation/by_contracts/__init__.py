@@ -1,0 +1,13 @@
+"""Judge a port's operations by the contracts in the specification, whatever calls it makes.
+
+The test cases are those of the exact comparison. ``model`` rebuilds the chain layer from a case, and ``live_calls``
+answers the port from it. ``performance`` puts the port in place of the body of the reference's function, so that the
+function's postconditions judge it. ``checker`` runs and shrinks a case.
+"""
+
+from typing import Final
+
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+
+WITH_CONTRACTS: Final = (REPAIRED_2, REPAIRED_3)
+"""Under any other semantics, too many contracts are switched off."""

@@ -1,0 +1,94 @@
+"""The order in which a client waits for locks (findings F39, F41 and F43).
+
+It locks the copies of one element in the order of their nodes, and a directory before anything below it. A lock that
+it already holds, and that of a chain which it has created, need no wait. Locks may be released in any order.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Hashable, Iterator
+
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, owner_of
+from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag, ClusterFlag
+
+
+def _is_table(chain: ChainView) -> bool:
+    return chain.bref.type == BrefType.INDIRECT
+
+
+def covers(parent: ChainView, key_beg: int, key_end: int) -> bool:
+    """Return whether a search stays below its start: a directory, or a block table that covers the whole range."""
+    bref = parent.bref
+    return not _is_table(parent) or (bref.key <= key_beg and key_end < bref.key + 2**bref.keybits)
+
+
+def key_after(element: ChainView) -> int:
+    """Return the first key behind an element."""
+    return element.bref.key + (1 << element.bref.keybits)
+
+
+def _path_of(chain: ChainView) -> Hashable:
+    """Return a name that the copies of an element share. A block table stands for its directory."""
+    chain = owner_of(chain)
+    if chain.bref.flags & BrefFlag.PFSROOT:
+        return ()  # its key differs between nodes
+    return chain.parent and _path_of(chain.parent), chain.bref.key, chain.bref.keybits, chain.bref.flags
+
+
+def _is_on_a_later_node(chain: ChainView, other: ChainView) -> bool:
+    return (chain.hmp or 0) > (other.hmp or 0)
+
+
+def waits(old: Old) -> Iterator[tuple[ChainView, list[ChainView]]]:
+    """Yield each chain that the operation has asked to lock, with those that it held meanwhile."""
+    wanted = {*old.entry.last_calls("lock"), *(call.result[0] for call in old.entry.calls("search"))}
+    new_inodes = old.entry.last_calls("new inode")
+    locks = Counter[ChainView]()
+    for before in old.entry.before.values():
+        if before.flags & ClusterFlag.LOCKED:
+            locks.update(before.members.values())
+    for chain, _, gained in old.entry.gains():
+        if gained > 0 and (chain in wanted or chain in new_inodes):
+            awaited = chain.parent if chain in new_inodes else chain  # inode_create locks the super-root
+            if awaited is not None and not locks[awaited]:
+                yield awaited, [held for held, count in locks.items() if count > 0 and held not in new_inodes]
+        locks[chain] += gained
+
+
+def the_copies_of_an_element_are_locked_in_slot_order(OLD: Old) -> bool:
+    """Otherwise two clients can each hold one copy, and wait for the other. No client can find a deleted chain."""
+    for awaited, held in waits(OLD):
+        for other in held:
+            is_later_copy = _is_on_a_later_node(other, awaited) and _path_of(other) == _path_of(awaited)
+            if is_later_copy and not other.flags & ChainFlag.DELETED:
+                return False
+    return True
+
+
+def _is_below_a_held_lock(chain: ChainView, held: Collection[ChainView]) -> bool:
+    above = chain.parent
+    return above is not None and (above in held or (_is_table(above) and _is_below_a_held_lock(above, held)))
+
+
+def a_directory_is_locked_before_anything_below_it(OLD: Old) -> bool:
+    """While the client waits for a directory, it holds no member that a descending client can reach from there."""
+    members = [chain for before in OLD.entry.before.values() for chain in before.members.values()]
+    for awaited, held in waits(OLD):
+        for member in held:
+            if member.parent is None or member not in members or _is_below_a_held_lock(member, held):
+                continue
+            if _path_of(member.parent) == _path_of(awaited):
+                return False
+    return True
+
+
+def no_search_ascends_on_one_node_alone(cparent: ClusterView, OLD: Old) -> bool:
+    """The chain layer would wait for the directory while the client holds locks on the other nodes."""
+    before = OLD.entry.before[cparent]
+    if before.error or len(before.members) == 1:
+        return True
+    for key_beg, key_end, _, start, after in (call.arguments for call in OLD.entry.calls("search")):
+        first_key = key_beg if after is None else key_after(after)
+        if first_key <= key_end and not covers(start, first_key, key_end):
+            return False
+    return True

@@ -1,0 +1,57 @@
+"""The nodes that a write marks (finding F47). Too few marks lose data, and too many lose the quorum."""
+
+from typing import Final
+
+from hammer2_spec.original.cluster_rules import ClusterView, RunnerView, marked_slots
+from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.original.effects.modifying import has_the_edit
+from hammer2_spec.original.effects.topology import Created
+from hammer2_spec.original.effects.writing import taking_slots
+from hammer2_spec.vocabulary import PfsType
+
+_GROUPS: Final = ((PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE))
+
+
+def marks(on: RunnerView, cparent: ClusterView | None = None, cluster: ClusterView | None = None) -> frozenset[int]:
+    """Return the slots of the marked nodes."""
+    return frozenset(slot for given in (cparent, cluster) if given for slot in marked_slots(on.semantics, given))
+
+
+def _are_exact(cluster: ClusterView, took: set[int], damaged: set[int], old: Old) -> bool:
+    """A write stands if any unmarked node took it, and all others are marked. Otherwise only the damaged ones are."""
+    if cluster.pmp is None:
+        return True
+    expected = set(old.marks)
+    for roles in _GROUPS:
+        nodes = {slot for slot, role in enumerate(cluster.pmp.pfs_types) if role in roles} - old.marks
+        expected |= nodes - took if nodes & took else nodes & damaged
+    return set(cluster.pmp.behind) == expected
+
+
+def exactly_the_nodes_that_lack_the_write_are_marked(cluster: ClusterView, OLD: Old) -> bool:
+    """This holds for a refused write too. A rename or a deletion that was not done has damaged nothing."""
+    harmed = [call.target for call in OLD.entry.calls("modify", "resize") if call.has_failed]
+    harmed += [call.target for call in OLD.entry.calls("delete") if call.result is not None and call.result.error]
+    damaged = {slot for slot, chain in OLD.entry.before[cluster].members.items() if chain in harmed}
+    return _are_exact(cluster, taking_slots(cluster, OLD), damaged, OLD)
+
+
+def exactly_the_nodes_that_lack_the_edit_are_marked(cluster: ClusterView, OLD: Old) -> bool:
+    """The caller has written the focus. A writable member without data is damaged if modsync gives it an error."""
+    before = OLD.entry.before[cluster]
+    edited = [before.focus, *(chain for chain in OLD.able.values() if has_the_edit(chain, before.focus, OLD))]
+    took = {slot for slot, chain in before.members.items() if chain in edited}
+    damaged = {slot for slot, chain in before.members.items() if chain.error and slot not in OLD.rejected}
+    return _are_exact(cluster, took, damaged, OLD)
+
+
+def exactly_the_nodes_that_differ_after_a_creation_are_marked(cparent: ClusterView, result: Created, OLD: Old) -> bool:
+    """After a failure, those are the nodes on which it could not be undone."""
+    error, _ = result
+    creations, deletions = OLD.entry.last_calls("create"), OLD.entry.last_calls("delete")
+    calls = {slot: creations[item] for slot, item in enumerate(cparent.array) if item in creations}
+    created = {slot: call.result for slot, call in calls.items() if not call.has_failed}
+    if not error:
+        return _are_exact(cparent, set(created), set(), OLD)
+    damaged = {slot for slot, chain in created.items() if chain not in deletions or deletions[chain].has_failed}
+    return _are_exact(cparent, set(), damaged, OLD)
