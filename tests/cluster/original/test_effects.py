@@ -58,7 +58,8 @@ def run(program, world, script, semantics=REPAIRED_2):
 def test_a_bug_breaks_its_rule(rule):
     program, world, *answers = BUGS[rule].check.split("; ")
     picks = list(map(int, answers))
-    semantics = REPAIRED_3 if "success_marks" in rule else REPAIRED_2  # the older rules must still apply to the store
+    is_about_marks = rule.startswith("marks.") or "marks_every_node" in rule
+    semantics = REPAIRED_3 if is_about_marks else REPAIRED_2  # the older rules must still apply to the store
     run(program, world, Script(picks), semantics)
     words = rule.partition(".")[2].replace("_", " ")
     with (

@@ -1,8 +1,9 @@
 """The steps to arguments that the repairs treat specially, and that ``calls`` seldom arrives at."""
 
-from hammer2_cluster.original import locking, lookups, modifying, topology
+from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology
 from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, needed
 from hammer2_oracle.conform.operation.calls import CALLS, Arguments
+from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults
 from hammer2_spec.original.cluster_rules import chains_of
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, Lookup, Modify, Resolve
 
@@ -76,3 +77,39 @@ def modsync_without_data(caller: Caller) -> Arguments:
 def load_without_a_focus(caller: Caller) -> Arguments:
     """Load from an unlocked cluster."""
     return caller.unlocked(), lambda _: None, object()
+
+
+def on_block_tables(operation: str, caller: Caller) -> Arguments:
+    """Pass a directory that a search has left at the block table of each node that has one."""
+    cluster = caller.seek(caller.directory(), caller.model.nodes[0].spec.keys[0])
+    match operation:
+        case "lock":
+            return caller.do(life_cycle.copy, cluster), caller.how()
+        case "modify_ip":
+            return caller.model.inodes[0], cluster, 0
+        case "modsync":
+            caller.do(modifying.modify, cluster, 0)
+            return (cluster,)
+    return cluster, 0
+
+
+def modsync_after_a_failed_read(caller: Caller) -> Arguments:
+    """Copy an edit to a member that was unreadable during modify, and that another lock has loaded since."""
+    caller.answers.faults = Faults(0.3, "read error")
+    cluster = caller.lock(caller.roots(), Resolve.ALWAYS)
+    caller.answers.faults = NO_FAULTS
+    caller.do(modifying.modify, cluster, 0)
+    _set_marks(caller)
+    caller.lock(caller.do(life_cycle.copy, cluster), Resolve.ALWAYS)
+    needed(needed(cluster.focus).data)[0] ^= 1
+    return (cluster,)
+
+
+def delete_under_a_stale_parent(caller: Caller) -> Arguments:
+    """Delete an element after one node has missed another client's write to the directory."""
+    parent = caller.directory()
+    element = caller.element(parent)
+    _, stale = caller.one_of(*parent.members())
+    stale.bref.mirror_tid -= 1
+    caller.do(locking.resolve, parent)
+    return parent, element, 0

@@ -8,6 +8,7 @@ numbers, so a partial port gets the cases that a whole one gets.
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import islice
 from math import ceil
 from random import Random
@@ -22,7 +23,7 @@ from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, World, cases
 from hammer2_spec.original.semantics import VERSION_3_REPAIRS, Semantics
-from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vocabulary import Error, PfsType
 
 SOME_READS_FAIL: Final = Faults(0.35, "read error")
 MOST_READS_FAIL: Final = Faults(0.8, "read error")
@@ -97,15 +98,30 @@ RARE_IN_VERSION_3: Final = (
 """More of them, for the repairs that ``repaired-3`` adds. The earlier sets keep their released cases."""
 RARE_PERIOD: Final = 5
 """Each of them is tried once in so many examples."""
+RIVALS: Final = World(
+    (SOFT_MASTER, SOFT_MASTER, replace(SOFT_MASTER, tid=6), replace(SOFT_MASTER, root_error=Error.IO)), 1
+)
+ONE_IN_A_BLOCK_TABLE: Final = World((NodeSpec(), NodeSpec(), NodeSpec(indirect=True)), 3)
+_VOTING: Final = (
+    *("lock", "lookup_init", "lookup", "next", "parent"),
+    *("modify", "modify_ip", "modsync", "resize", "create", "rename", "delete", "snapshot"),
+)
 BESIDE_A_SLAVE: Final = (
     *RARE_SETTINGS,
     *RARE_IN_VERSION_3,
     Setting("create", THREE_MASTERS, during=Faults(0.7, "no space"), arguments=_rare_calls.attach_after_a_resync),
-    Setting("load_async", World((SOFT_MASTER, replace(SOFT_MASTER, tid=6), SOFT_SLAVE), 1)),
+    *(Setting(name, RIVALS, Faults(0.15), Faults(0.2), SOME_MARKS) for name in (*_VOTING, "load_async")),
+    *(
+        Setting(name, ONE_IN_A_BLOCK_TABLE, arguments=partial(_rare_calls.on_block_tables, name))
+        for name in ("lock", "lookup_init", "modify", "modify_ip", "modsync")
+    ),
+    Setting("modsync", THREE_MASTERS, arguments=_rare_calls.modsync_after_a_failed_read),
+    Setting("delete", THREE_MASTERS, arguments=_rare_calls.delete_under_a_stale_parent),
+    Setting("lookup_done", THREE_MASTERS),
     Setting("load_async", THREE_MASTERS, arguments=_rare_calls.load_without_a_focus),
 )
 """The settings that get a slave in a random slot."""
-FOLLOWER_PERIOD: Final = 10
+SLAVE_PERIOD: Final = 16
 
 
 def every_case() -> list[Case]:
@@ -145,18 +161,18 @@ def cases_with_faults(
 ) -> Iterator[ModelledCase]:
     """Yield all cases that follow the fault-free ones."""
     yield from random_cases(semantics, examples, seed, operations)
-    yield from cases_with_followers(semantics, examples, seed, operations)
+    yield from _cases_beside_a_slave(semantics, examples, seed, operations)
 
 
-def cases_with_followers(
-    semantics: Semantics, examples: int, seed: int, operations: Collection[str] = CALLS
+def _cases_beside_a_slave(
+    semantics: Semantics, examples: int, seed: int, operations: Collection[str]
 ) -> Iterator[ModelledCase]:
     """Yield the rare paths beside a slave. The original treats it like any member, so only repairs need these."""
     if not (semantics.believed_writes or semantics.valid_data):
         return
     for number, setting in enumerate(BESIDE_A_SLAVE):
         if setting.operation in operations:
-            for example in range(ceil(examples / FOLLOWER_PERIOD)):
+            for example in range(ceil(examples / SLAVE_PERIOD)):
                 random = Random(f"{seed} {example} {number}")  # noqa: S311 - not a secret
                 specs = [*setting.world.specs]
                 specs.insert(random.randint(0, len(specs)), replace(specs[0], type=PfsType.SLAVE))

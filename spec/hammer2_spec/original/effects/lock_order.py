@@ -58,6 +58,8 @@ def waits(old: Old) -> Iterator[tuple[ChainView, list[ChainView]]]:
 def the_copies_of_an_element_are_locked_in_slot_order(OLD: Old) -> bool:
     """Otherwise two clients can each hold one copy, and wait for the other. No client can find a deleted chain."""
     for awaited, held in waits(OLD):
+        if _is_table(awaited) and _is_below_a_held_lock(awaited, held):
+            continue  # a search with MATCHIND descends to it
         for other in held:
             is_later_copy = _is_on_a_later_node(other, awaited) and _path_of(other) == _path_of(awaited)
             if is_later_copy and not other.flags & ChainFlag.DELETED:
