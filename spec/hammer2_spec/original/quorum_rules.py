@@ -79,6 +79,8 @@ def access_follows_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
 
 def hard_access_has_a_quorum_at_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
     """Hard access implies a sound super-root as the focus, or a sound majority of masters at the focus's tid."""
+    if cluster.error and cluster.focus is not None and cluster.focus.error:  # as from_chain leaves a failed chain
+        return _satisfies(on, cluster, *_HARD_ACCESS)
     return _satisfies(on, cluster, *_HARD_ACCESS, _FOCUS_IS_AT_THE_QUORUM)
 
 

@@ -113,3 +113,9 @@ def delete_under_a_stale_parent(caller: Caller) -> Arguments:
     stale.bref.mirror_tid -= 1
     caller.do(locking.resolve, parent)
     return parent, element, 0
+
+
+def load_partly_in_memory(caller: Caller) -> Arguments:
+    """Load a root of which another lock has loaded only one copy."""
+    caller.locked_chain(caller.one_of(*caller.model.nodes[1:]).root)
+    return caller.lock(caller.roots(), Resolve.NEVER), lambda _: None, object()

@@ -119,6 +119,7 @@ BESIDE_A_SLAVE: Final = (
     Setting("delete", THREE_MASTERS, arguments=_rare_calls.delete_under_a_stale_parent),
     Setting("lookup_done", THREE_MASTERS),
     Setting("load_async", THREE_MASTERS, arguments=_rare_calls.load_without_a_focus),
+    Setting("load_async", THREE_MASTERS, arguments=_rare_calls.load_partly_in_memory),
 )
 """The settings that get a slave in a random slot."""
 SLAVE_PERIOD: Final = 16

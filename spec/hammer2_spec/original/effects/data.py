@@ -12,7 +12,7 @@ from hammer2_spec.original.quorum_rules import (
     type_in,
     validated_slots,
 )
-from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, PfsType
+from hammer2_spec.vocabulary import ChainFlag, ClusterFlag, Error, PfsType
 
 
 class LoadingView(ClusterView, Protocol):
@@ -78,8 +78,8 @@ def the_data_comes_from_a_trusted_member_with_the_last_write(cluster: ClusterVie
     return all(iocb.chain in OLD.sources and members.get(iocb.lbase) is iocb.chain for iocb in used)
 
 
-def data_in_memory_is_delivered_at_once(OLD: Old) -> bool:
-    """A block that was never written counts as in memory, and is delivered as zeros."""
+def data_in_memory_is_delivered_at_once(cluster: ClusterView, OLD: Old) -> bool:
+    """A block that was never written counts as in memory, and is delivered as zeros. No source gives an error."""
     delivered, read = _control_blocks(OLD, "callback"), _control_blocks(OLD, "io_getblk")
     if OLD.sources and not any(OLD.sources.values()):
         return not delivered
@@ -87,7 +87,7 @@ def data_in_memory_is_delivered_at_once(OLD: Old) -> bool:
         return False
     [iocb] = delivered
     if not OLD.sources:
-        return iocb.chain is None and iocb.error != 0
+        return iocb.chain is None and iocb.error == (OLD.entry.before[cluster].error or Error.INCOMPLETE)
     is_in_memory: bool = OLD.sources.get(iocb.chain, False)
     return is_in_memory and not iocb.error and (iocb.chain.data is not None or iocb.dio == bytes(iocb.chain.bytes))
 

@@ -30,9 +30,8 @@ def key_after(element: ChainView) -> int:
 def _path_of(chain: ChainView) -> Hashable:
     """Return a name that the copies of an element share. A block table stands for its directory."""
     chain = owner_of(chain)
-    if chain.bref.flags & BrefFlag.PFSROOT:
-        return ()  # its key differs between nodes
-    return chain.parent and _path_of(chain.parent), chain.bref.key, chain.bref.keybits, chain.bref.flags
+    key = None if chain.bref.flags & BrefFlag.PFSROOT else chain.bref.key  # that of a root differs between nodes
+    return chain.parent and _path_of(chain.parent), key, chain.bref.keybits, chain.bref.flags
 
 
 def _is_on_a_later_node(chain: ChainView, other: ChainView) -> bool:

@@ -38,7 +38,7 @@ def a_locked_cluster_is_resolved(on: RunnerView, cluster: ClusterView, result: i
 
 def a_lock_fails_only_if_the_members_cannot_serve(on: RunnerView, cluster: ClusterView, result: int, OLD: Old) -> bool:
     """The result is the vote's error. A lock may clear an earlier error, so an untried member counts as sound."""
-    if result == 0:
+    if result == 0 or cluster.refs == 0:  # the failed lock of lookup_init has freed its cluster
         return True
     members, tried = members_of(cluster), OLD.entry.last_calls("lock")
     failed = [slot for slot, chain in members.items() if chain.error and chain in tried]

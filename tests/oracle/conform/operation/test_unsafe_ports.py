@@ -1,19 +1,17 @@
 """The default cases of repaired-3 fail the plain port if any part of the four repairs of that set is wrong."""
 
 import importlib
-import json
 
-import msgspec
 import pytest
 
 from hammer2_oracle.conform.judging import CaseResult
-from hammer2_oracle.conform.operation.checker import Below, judged
+from hammer2_oracle.conform.operation.checker import judge_performance
 from hammer2_oracle.conform.operation.generation import random_cases
-from hammer2_oracle.conform.port.messages import AskedCall, Done
 from hammer2_oracle.conform.run import Plan
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_spec.original.semantics import REPAIRED_3
 from tests.support.paths import ROOT
+from tests.support.port_kit import InProcess
 
 NO_NOTE = ("note_write", "(lambda *_, **__: None)")
 NO_VOTE = ("resolve(cparent, preferred=cparent.focus)", "pass")
@@ -111,14 +109,7 @@ BUGS = {
 
 
 def agrees(port, case):
-    """Run a case as conform does, but without a pipe."""
-    below = Below(case.calls)
-    operation = port.harness.Operation(**json.loads(msgspec.json.encode(case.question)))
-    state, outcome, result = port.perform(
-        operation, lambda call: below(msgspec.json.decode(json.dumps(call), type=AskedCall))
-    )
-    reply = {"state": state, "outcome": outcome} | ({} if result is ... else {"result": result})
-    return judged(case, msgspec.json.decode(json.dumps(reply), type=Done), below).standing is CaseResult.AGREES
+    return judge_performance(case, InProcess(port), REPAIRED_3).standing is CaseResult.AGREES
 
 
 @pytest.mark.long

@@ -1,0 +1,135 @@
+"""conform --properties-only on operations, the explanations of the exact mode, and the optional notices."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+from junitparser import JUnitXml
+
+from hammer2_oracle.cli import main
+from tests.support.c_kit import edited
+from tests.support.paths import PORTS
+from tests.support.toolchain_kit import needs
+
+pytestmark = pytest.mark.slow
+
+QUICK = ("--slots=0", "--programs=99", "--examples=16")
+REFERENCE = (sys.executable, str(PORTS / "operations_port.py"))
+CONTRACTS = "--properties-only"
+NO_RETRY = ("iocb->error && load.untried", "0")
+NO_HASH = ("hammer2_dirhash(request->name, strlen(request->name));", "")
+EARLY_FLUSH = (
+    "fill_root(root, source, first);\n        hammer2_flush(trans, root);",
+    "hammer2_flush(trans, root);\n        fill_root(root, source, first);",
+)
+LOCAL_IDS = (
+    "kern_uuidgen(&data->pfs_fsid, 1);\n        kern_uuidgen(&data->pfs_clid, 1);",
+    "struct uuid ids[2]; kern_uuidgen(ids, 2); data->pfs_fsid = ids[0]; data->pfs_clid = ids[1];",
+)
+KEPT_AFTER_A_FAILURE = ("error || contains(failed, slot)", "contains(failed, slot)")
+
+
+@pytest.fixture(autouse=True)
+def _in_an_empty_directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def run(*words):
+    return CliRunner().invoke(main, words, catch_exceptions=False)
+
+
+def conform(*options, port=("./port",)):
+    return json.loads(run("conform", "--json", "--save=saved", *QUICK, *options, "--", *port).stdout)
+
+
+def build(operations, *edits):
+    needs("a C compiler")
+    if not Path("port.c").exists():
+        run("harness", "c-operations")
+    Path("port.c").write_text(edited((PORTS / "repaired_operations.c").read_text(), *edits))
+    flags = ["-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror", f"-DH2O_OPERATIONS={operations}"]
+    subprocess.run(["cc", *flags, "-o", "port", "port.c"], check=True)  # noqa: S607 - from PATH
+
+
+def unchecked(report):
+    return [each["what"] for each in report["restrictions"] if "not checked" in each["what"]]
+
+
+@pytest.mark.parametrize("semantics", ["repaired-2", "repaired-3"])
+def test_the_reference_passes_and_the_pass_names_its_missing_notices(semantics):
+    report = conform(CONTRACTS, port=(*REFERENCE, semantics))
+    assert (report["status"], report["unchecked_operations"]) == (0, [])
+    assert len(unchecked(report)) == 3
+    assert bool(report["known_defects"]) == (semantics == "repaired-2")
+
+
+@pytest.mark.parametrize("options", [[], [CONTRACTS]], ids=["exact", "contracts"])
+def test_a_whole_port_in_c_passes_with_all_notices(options):
+    build("H2O_ALL&~H2O_RESOLVE")
+    report = conform(*options)
+    assert (report["status"], report["unchecked_operations"], unchecked(report)) == (0, ["resolve"], [])
+
+
+@pytest.mark.parametrize("option", ["--semantics=repaired", "--semantics=auto"])
+def test_the_contracts_judge_no_other_semantics(option):
+    build("H2O_REF")
+    assert run("conform", CONTRACTS, option, "--", "./port").exit_code == 2
+
+
+def test_a_failure_is_saved_reported_and_replayed():
+    build("H2O_SNAPSHOT", *KEPT_AFTER_A_FAILURE)
+    report = conform(CONTRACTS, "--examples=64", "--junit=junit.xml", "--html=page.html")
+    [saved] = report["divergences"]
+    assert (report["status"], saved["field"], saved["stable"]) == (1, "a failed snapshot is destroyed", True)
+    messages = [result.message for suite in JUnitXml.fromfile("junit.xml") for case in suite for result in case.result]
+    assert any(saved["field"] in message for message in messages)
+    assert saved["field"] in Path("page.html").read_text()
+    assert run("replay", "saved").exit_code == 1
+    build("H2O_SNAPSHOT", *NO_HASH, *LOCAL_IDS)
+    assert run("replay", "saved").exit_code == 0
+    assert conform(CONTRACTS)["status"] == 0
+
+    for damage in ({"roots": []}, {"shared": [999]}, {"faults": {"node 0: load": "fire"}}):
+        Path("edited.json").write_text(json.dumps(saved | {"chain_layer": saved["chain_layer"] | damage}))
+        assert run("replay", "edited.json").exit_code == 2
+
+
+@pytest.mark.parametrize(
+    ("edits", "rule"),
+    [(NO_HASH, CONTRACTS), (NO_HASH + KEPT_AFTER_A_FAILURE, "is destroyed"), (EARLY_FLUSH, "new ids")],
+    ids=["harmless", "harm behind a harmless difference", "harmful"],
+)
+def test_a_difference_names_the_broken_contract_or_the_other_mode(edits, rule):
+    build("H2O_SNAPSHOT", *edits)
+    report = conform("--examples=64")
+    assert report["status"] == 1
+    assert all(saved["rules"][0].endswith(rule) for saved in report["divergences"])
+
+
+@pytest.mark.parametrize("options", [[], [CONTRACTS]], ids=["exact", "contracts"])
+def test_leaving_out_a_notice_fixes_nothing(options):
+    build("H2O_LOAD_ASYNC", *NO_RETRY)
+    assert conform(*options)["status"] == 1
+    build("H2O_LOAD_ASYNC", *NO_RETRY, "#define H2O_ENDS_READS", "")
+    assert run("replay", "saved").exit_code == 3
+    report = conform(*options)
+    assert (report["status"], len(unchecked(report))) == (0, 1)
+
+
+def test_inference_blames_no_repair_that_the_port_has():
+    build("H2O_SNAPSHOT", *NO_HASH)
+    report = conform("--semantics=auto")
+    assert (report["semantics"], report["matches"]) == ("repaired-3", False)
+
+
+def test_a_port_that_calls_without_end_fails():
+    report = conform(
+        CONTRACTS,
+        "--programs=3",
+        "--examples=0",
+        port=(*REFERENCE, "repaired-3", "repaired-3", "forever", "load_async"),
+    )
+    assert (report["status"], [saved["field"] for saved in report["divergences"]]) == (1, ["an operation ends"])
