@@ -89,12 +89,6 @@ class Plan(NamedTuple):
         """The number of random examples for each part."""
         return self.lives
 
-    def uses_contracts(self, port: Introduction) -> bool:
-        """Return whether the contracts judge this port's operations. They assume that resolve has all properties."""
-        if not self.baseline or self.baseline.has_a_file or self.infer or self.concurrent_only:
-            return False
-        return "operations" in port.parts and (self.semantics or parse(port.semantics)) in WITH_CONTRACTS
-
     def restrictions(self, port: Introduction) -> Iterator[Restriction]:
         """Yield the options that test this port less than the defaults would."""
         yield from self.misplaced
@@ -104,7 +98,7 @@ class Plan(NamedTuple):
             yield Restriction("only the concurrent test", "--concurrent-only")
         if self.infer:
             yield Restriction("the expected repairs are inferred from the answers", "--semantics auto")
-        if self.baseline and "operations" in parts and not self.uses_contracts(port):
+        if self.baseline and "operations" in parts and not _uses_contracts(self, port):
             yield Restriction("no operation was tested, because operations need the reference's resolve")
         if self.slots < default.slots and parts & {"resolve", "check", "collect"}:
             yield Restriction(f"all clusters only up to {counted(self.slots, 'member')}", f"--slots {self.slots}")
@@ -119,6 +113,13 @@ class Plan(NamedTuple):
             yield Restriction(what, f"--fault-rounds {self.fault_rounds}")
         if self.clients < default.clients and _is_concurrent(port):
             yield Restriction("fewer concurrent clients", f"--clients {self.clients}")
+
+
+def _uses_contracts(plan: Plan, port: Introduction) -> bool:
+    """Return whether the contracts judge this port's operations. They assume that resolve has all properties."""
+    if not plan.baseline or plan.baseline.has_a_file or plan.infer or plan.concurrent_only:
+        return False
+    return "operations" in port.parts and (plan.semantics or parse(port.semantics)) in WITH_CONTRACTS
 
 
 def _fewer(count: int) -> str:
@@ -150,7 +151,7 @@ def run_conformance(
         if plan.concurrent_only and not _is_concurrent(examination.introduction):
             raise ValueError("it lacks the capability concurrent; declare it, or leave out --concurrent-only")
         tests_resolve = "resolve" in examination.introduction.parts and not plan.concurrent_only
-        if plan.baseline and not (tests_resolve or plan.uses_contracts(examination.introduction)):
+        if plan.baseline and not (tests_resolve or _uses_contracts(plan, examination.introduction)):
             others = "" if plan.baseline.has_a_file else ", or of operations under repaired-2 or repaired-3"
             option = plan.baseline.options[0]
             raise ValueError(f"{option} needs a test of resolve, check or collect{others}; leave it out")
@@ -160,7 +161,7 @@ def run_conformance(
         if "operations" in report.introduction.parts:
             report.operations = OperationCounts(report.introduction)
         report.baseline = plan.baseline
-        report.uses_contracts = plan.uses_contracts(report.introduction)
+        report.uses_contracts = _uses_contracts(plan, report.introduction)
         if plan.baseline and tests_resolve:
             report.properties = PropertyJudge(plan.baseline.allowed)
         with _stopping(report):
@@ -300,6 +301,9 @@ def _explain_differences(examination: Examination, report: Report, plan: Plan) -
 def _infer_from_operations(examination: Examination, report: Report, plan: Plan) -> None:
     from hammer2_oracle.conform.operation.inference import Inquiry
 
+    def cases_of(semantics: Semantics) -> Iterator[ModelledCase]:
+        return _all_cases(plan, semantics, *report.introduction.implemented)
+
     report.tally.begin("operations that tell repairs apart")
     claimed = parse(report.introduction.semantics)
     known = DECISION_REPAIRS if "resolve" in report.introduction.parts else ()
@@ -307,7 +311,8 @@ def _infer_from_operations(examination: Examination, report: Report, plan: Plan)
     inquiry = Inquiry(claimed, known)
     try:
         inquiry.ask(examination)
-        inquiry.settle(examination, lambda semantics: _all_cases(plan, semantics, *report.introduction.implemented))
+        inquiry.settle(examination, cases_of)
+        inquiry.confirm(examination)
     finally:
         found = inquiry.infer()
         report.semantics = found.semantics

@@ -15,8 +15,7 @@ from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology, votes
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
-from hammer2_oracle.conform.operation.by_contracts.model import state_of
-from hammer2_oracle.conform.operation.case import ModelledCase
+from hammer2_oracle.conform.operation.case import ChainLayerState, ModelledCase
 from hammer2_oracle.conform.operation.checker import performances
 from hammer2_oracle.conform.operation.worlds import Answers, VariedModel, some_of
 from hammer2_oracle.operations.recorder import Recording
@@ -46,6 +45,18 @@ def needed(value: T | None) -> T:
     return value
 
 
+def _state_of(model: Model) -> ChainLayerState:
+    """Return the hidden state of a model, without faults."""
+    return ChainLayerState(
+        roots=[node.root.id for node in model.nodes],
+        unreadable=[node.root.id for node in model.nodes if node.spec.root_error],
+        embedded=[node.root.id for node in model.nodes if node.spec.embedded],
+        shared=sorted(chain.id for chain in model.shared),
+        unwritten=sorted(chain.id for chain in model.unwritten),
+        faults={},
+    )
+
+
 class Caller:
     """Obtains clusters in the ways in which the filesystem does. Each method may raise DeadEnd."""
 
@@ -70,7 +81,7 @@ class Caller:
         if any(chain.refs < 1 for cluster in self.model.clusters.values() for _, chain in cluster.members()):
             raise DeadEnd
         self._renumber_clusters()
-        layer = state_of(self.model)
+        layer = _state_of(self.model)
         self.model.answered.clear()
         recording = Recording(self.model)
         names = [name for name in parameters(operation) if name not in ("on", "semantics")]

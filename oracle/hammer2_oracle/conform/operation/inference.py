@@ -10,13 +10,14 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
+from itertools import islice
 from typing import Final, NamedTuple
 
 from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.operation.case import OK, OperationCase
 from hammer2_oracle.conform.operation.checker import Below, OperationJudgement, OperationReply, judged, performances
-from hammer2_oracle.conform.operation.generation import fault_free_cases
+from hammer2_oracle.conform.operation.generation import fault_free_cases, random_cases
 from hammer2_oracle.conform.operation.hypotheses import (
     UNDEFINED,
     Transcript,
@@ -42,6 +43,10 @@ PROGRAMS: Final = 400
 """The number of fault-free runs to search for operations that the repairs change."""
 ALIKE: Final = 8
 """The maximum number of such cases for each operation."""
+FEW_REPAIRS: Final = 3
+"""If more seem to be missing, the claim is wrong in any case."""
+CONFIRMING_EXAMPLES: Final = 100
+CONFIRMING_CASES: Final = 60
 
 
 class Observation(NamedTuple):
@@ -144,6 +149,20 @@ class Inquiry:
                     reply = examination.perform(case.question, below)
                     untold -= shown
                     self._replies.append((case, below.said, reply))
+
+    def confirm(self, examination: Examination) -> None:
+        """Ask more about a few claimed repairs that seem to be missing. Raise GivenUp.
+
+        A port that only omits a repair's needless calls looks like that, until a case needs them.
+        """
+        found = self.infer().semantics
+        blamed = [name for name in repairs_of(self.claimed) if not getattr(found, name)]
+        for name in blamed if len(blamed) <= FEW_REPAIRS else ():
+            operations = {case.question.op for case, _ in self._observations() if _shown_by(case, found, {name})}
+            cases = random_cases(found, CONFIRMING_EXAMPLES, 0, operations)
+            for case in islice((case for case in cases if _shown_by(case, found, {name})), CONFIRMING_CASES):
+                below = Below(case.calls)
+                self._replies.append((case, below.said, examination.perform(case.question, below)))
 
     def infer(self) -> Inferred:
         """Infer the repairs from the replies so far.

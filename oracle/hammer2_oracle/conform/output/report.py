@@ -121,14 +121,6 @@ class Report:
     explanations: dict[tuple[object, ...], str] = field(default_factory=dict)
     """For each class of difference in an operation, the verdict of the contracts."""
 
-    def explanation(self, judgement: AnyJudgement) -> list[str]:
-        """Return the line that says whether a difference from the reference breaks a rule, if one is needed."""
-        if isinstance(judgement, Judgement) and not self.baseline and isinstance(judgement.reply, Answer):
-            got = judgement.reply.verdict
-            if got is not None and not broken(judgement.configuration, judgement.expected, got):
-                return ["this answer violates no further property of one call; --properties-only tests the properties"]
-        return [self.explanations[judgement.kind]] if judgement.kind in self.explanations else []
-
     @property
     def criterion(self) -> Criterion:
         """The judge of resolve's answers."""
@@ -269,7 +261,7 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
     rows = [*_rows(report, details + commands)]
     failures = zip_longest(report.tally.first[: len(divergences)], divergences, kept)
     for number, (judgement, divergence, path) in enumerate(failures, 1):
-        drawing = [*drawn(judgement, report.semantics), *report.explanation(judgement)] if judgement else []
+        drawing = [*drawn(judgement, report.semantics), *_explanation(report, judgement)] if judgement else []
         message = divergence.detail or _failure_message(divergence)
         file = str(path or "")
         rows.append(
@@ -294,6 +286,15 @@ def results(report: Report, divergences: Sequence[AnyDivergence], kept: Sequence
 def _is_compared(report: Report) -> bool:
     """Return whether answers are compared with the reference. Those of a cluster are not."""
     return not report.baseline and not {"resolve", "operations"}.isdisjoint(report.introduction.parts)
+
+
+def _explanation(report: Report, judgement: AnyJudgement) -> list[str]:
+    """Return the line that says whether a difference from the reference breaks a rule, if one is needed."""
+    if isinstance(judgement, Judgement) and not report.baseline and isinstance(judgement.reply, Answer):
+        got = judgement.reply.verdict
+        if got is not None and not broken(judgement.configuration, judgement.expected, got):
+            return ["this answer violates no further property of one call; --properties-only tests the properties"]
+    return [report.explanations[judgement.kind]] if judgement.kind in report.explanations else []
 
 
 def _known_defects(report: Report) -> list[str]:
@@ -370,7 +371,7 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
     for judgement, path in zip_longest(report.tally.first, kept):
         yield ""
         yield from drawn(judgement, report.semantics)
-        yield from (f"    {line}" for line in report.explanation(judgement))
+        yield from (f"    {line}" for line in _explanation(report, judgement))
         if not (isinstance(judgement, ScenarioJudgement) or judgement.is_real):
             yield "    no real PFS is configured like this, and none that was tried fails in this way"
         if path:
@@ -493,7 +494,7 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
             right=judgement.expected,
             got=judgement.got,
             like=[*(judgement.like or ())],
-            rules=[*report.explanation(judgement), *rules_of(judgement)],
+            rules=[*_explanation(report, judgement), *rules_of(judgement)],
             has_notices=judgement.has_notices,
             chain_layer=judgement.case.layer if isinstance(judgement, ContractJudgement) else msgspec.UNSET,
             made=[*judgement.made],

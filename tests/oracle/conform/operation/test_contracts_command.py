@@ -1,6 +1,7 @@
 """conform --properties-only on operations, the explanations of the exact mode, and the optional notices."""
 
 import json
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -11,7 +12,7 @@ from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
 from tests.support.c_kit import edited
-from tests.support.paths import PORTS
+from tests.support.paths import PORTS, ROOT
 from tests.support.toolchain_kit import needs
 
 pytestmark = pytest.mark.slow
@@ -125,10 +126,22 @@ def test_inference_blames_no_repair_that_the_port_has():
     assert (report["semantics"], report["matches"]) == ("repaired-3", False)
 
 
+def test_inference_does_not_blame_the_repair_whose_needless_calls_are_left_out():
+    shutil.copytree(ROOT / "examples" / "repaired", "mine")
+    for file, old, new in (
+        ("locking", "range(cluster.refs - 1)", "range(0 if chain is previous else cluster.refs - 1)"),
+        ("port", "resolve, perform=perform", "perform=perform, operations=['lookup']"),
+    ):
+        path = Path("mine", f"{file}.py")
+        path.write_text(edited(path.read_text(), old, new))
+    report = conform("--semantics=auto", "--examples=0", port=(sys.executable, "mine/port.py"))
+    assert (report["semantics"], report["matches"]) == ("repaired-3", False)
+
+
 def test_a_port_that_calls_without_end_fails():
     report = conform(
         CONTRACTS,
-        "--programs=3",
+        "--programs=36",
         "--examples=0",
         port=(*REFERENCE, "repaired-3", "repaired-3", "forever", "load_async"),
     )

@@ -13,18 +13,6 @@ from hammer2_proofs.original.operations.answers import NamedAnswers
 from hammer2_proofs.original.operations.chain_model import Model, Node, NodeSpec
 
 
-def state_of(model: Model) -> ChainLayerState:
-    """Return the hidden state of a model, without faults."""
-    return ChainLayerState(
-        roots=[node.root.id for node in model.nodes],
-        unreadable=[node.root.id for node in model.nodes if node.spec.root_error],
-        embedded=[node.root.id for node in model.nodes if node.spec.embedded],
-        shared=sorted(chain.id for chain in model.shared),
-        unwritten=sorted(chain.id for chain in model.unwritten),
-        faults={},
-    )
-
-
 class RebuiltModel(Model):
     """The model at the start of a case."""
 
