@@ -248,6 +248,8 @@ def exactly_the_readable_members_are_asked(
     unasked = set(asked_slots(readable, scanning)) - searches.keys()
     if not cparent.error:
         return not unasked or _ends_without_a_search(cparent, cluster, key_end, OLD)
+    if not searches and not quorum_rules.readable_among(on, cparent, before.members, OLD.failed_slots):
+        return True  # the first vote has refused it, before an ascent could clear any error
     votes = {slot: element_of(call.result[0]) for slot, call in searches.items() if not call.has_failed}
     foci = [slot for slot in (_focus_slot(cparent), *OLD.focus_slots, *readable) if slot in readable]
     possible_votes = [votes | dict.fromkeys(unasked, answer) for answer in (None, *votes.values())]
