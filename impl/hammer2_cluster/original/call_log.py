@@ -107,6 +107,10 @@ class CallLog:
 
     # ---- modifying
 
+    def _note_damage(self, parent: Chain | None) -> None:
+        if parent is not None and parent.error:
+            self.calls.append(Call("damaged parent", parent, has_failed=True))
+
     async def create(
         self,
         parent: ClusterItem,
@@ -121,6 +125,7 @@ class CallLog:
         previous, supplied = parent.chain, item.chain
         error = await self._below.create(parent, item, pmp, key, keybits, type, bytes, flags)
         self._note_move(previous, parent)
+        self._note_damage(parent.chain)
         if supplied is None and item.chain is not None:
             self.gains.append((item.chain, 1, 1))
         self.calls.append(Call("create", parent, (pmp, type, bytes, flags), error != 0, item.chain))
@@ -130,12 +135,14 @@ class CallLog:
         previous = parent.chain
         await self._below.rename(parent, chain, bref, flags)
         self._note_move(previous, parent)
+        self._note_damage(parent.chain)
         self.calls.append(Call("rename", chain, (flags,), chain.parent is not parent.chain))
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
         await self._below.delete(parent, chain, flags)
         has_failed = chain.parent is not None or parent is None or parent.error != 0
-        self.calls.append(Call("delete", chain, (flags,), has_failed, parent))
+        self._note_damage(parent)
+        self.calls.append(Call("delete", chain, (flags,), has_failed))
 
     async def modify(self, chain: Chain, flags: int) -> None:
         await self._below.modify(chain, flags)

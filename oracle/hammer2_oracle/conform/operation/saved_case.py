@@ -40,11 +40,10 @@ def require_possible(case: OperationCase, semantics: Semantics) -> None:
         world.apply(fx)
         _require_in_a_tree([*world.chains[known:], *(world.chains[number] for number, _, _ in fx.set or ())])
     _require_that_the_reference_passes(case, semantics)
-    if isinstance(case, ModelledCase):
-        _require_that_the_contracts_apply(case, semantics)
 
 
-def _require_that_the_contracts_apply(case: ModelledCase, semantics: Semantics) -> None:
+def require_specified(case: ModelledCase, semantics: Semantics) -> None:
+    """Raise msgspec.ValidationError unless the contracts can judge a possible case."""
     if semantics not in WITH_CONTRACTS or not is_specified(case):
         raise ValidationError("the contracts do not cover this call under its semantics; run conform again")
     if {chain.hmp for chain in case.question.world.chains} != {*range(len(case.layer.roots))}:

@@ -17,7 +17,7 @@ from msgspec import Meta
 from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.conform.judging import VERDICTS
 from hammer2_oracle.conform.operation.case import ChainLayerState, ModelledCase, OperationCase
-from hammer2_oracle.conform.operation.saved_case import require_possible
+from hammer2_oracle.conform.operation.saved_case import require_possible, require_specified
 from hammer2_oracle.conform.port.messages import (
     Answer,
     Done,
@@ -239,8 +239,10 @@ def _require_possible(divergence: Stored) -> None:
     """Refuse what conform cannot have saved, so that no port is blamed for it. Raise ValueError or ValidationError."""
     msgspec.json.encode(divergence.question)  # half a surrogate pair cannot be sent
     match divergence:
-        case OperationDivergence():
-            require_possible(divergence.case, divergence.judged_by)
+        case OperationDivergence(case=case):
+            require_possible(case, divergence.judged_by)
+            if isinstance(case, ModelledCase):
+                require_specified(case, divergence.judged_by)
         case Divergence():
             validate(divergence.question.configuration)
             if isinstance(focus := divergence.expected.F, int) and focus >= len(divergence.question.s):

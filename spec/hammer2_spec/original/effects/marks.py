@@ -28,12 +28,15 @@ def _are_exact(cluster: ClusterView, took: set[int], damaged: set[int], old: Old
     return set(cluster.pmp.behind) == expected
 
 
+def _damaged_slots(cluster: ClusterView, old: Old) -> set[int]:
+    nodes = {call.target.hmp for call in old.entry.calls("modify", "resize", "damaged parent") if call.has_failed}
+    return {slot for slot, chain in old.entry.before[cluster].members.items() if chain.hmp in nodes}
+
+
 def exactly_the_nodes_that_lack_the_write_are_marked(cluster: ClusterView, OLD: Old) -> bool:
     """This holds for a refused write too. A rename or a deletion that was not done has damaged nothing."""
-    harmed = [call.target for call in OLD.entry.calls("modify", "resize") if call.has_failed]
-    harmed += [call.target for call in OLD.entry.calls("delete") if call.result is not None and call.result.error]
-    damaged = {slot for slot, chain in OLD.entry.before[cluster].members.items() if chain in harmed}
-    return _are_exact(cluster, taking_slots(cluster, OLD), damaged, OLD)
+    damaged = _damaged_slots(cluster, OLD)
+    return _are_exact(cluster, taking_slots(cluster, OLD) - damaged, damaged, OLD)
 
 
 def exactly_the_nodes_that_lack_the_edit_are_marked(cluster: ClusterView, OLD: Old) -> bool:
@@ -46,12 +49,13 @@ def exactly_the_nodes_that_lack_the_edit_are_marked(cluster: ClusterView, OLD: O
 
 
 def exactly_the_nodes_that_differ_after_a_creation_are_marked(cparent: ClusterView, result: Created, OLD: Old) -> bool:
-    """After a failure, those are the nodes on which it could not be undone."""
+    """After a failure, those are the damaged nodes, and those on which it could not be undone."""
     error, _ = result
     creations, deletions = OLD.entry.last_calls("create"), OLD.entry.last_calls("delete")
     calls = {slot: creations[item] for slot, item in enumerate(cparent.array) if item in creations}
     created = {slot: call.result for slot, call in calls.items() if not call.has_failed}
+    damaged = _damaged_slots(cparent, OLD)
     if not error:
-        return _are_exact(cparent, set(created), set(), OLD)
-    damaged = {slot for slot, chain in created.items() if chain not in deletions or deletions[chain].has_failed}
+        return _are_exact(cparent, created.keys() - damaged, damaged, OLD)
+    damaged |= {slot for slot, chain in created.items() if chain not in deletions or deletions[chain].has_failed}
     return _are_exact(cparent, set(), damaged, OLD)

@@ -19,7 +19,7 @@ STRICT = ("-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror")
 QUICK = ("--programs", "99", "--examples", "10")
 EXAMPLE = "operations_example.c"
 LOCKING = "locking_operations.c"
-MARKING = "marking_operations.c"
+REPAIRED = "repaired_operations.c"
 FOR_MARKS = ("--programs", "1", "--examples", "30")
 PORTED = {"need_resize", "set_chainflags", "setflush", "ref", "drop", "copy", "delete"}
 OWN_RESOLVE = edited(RESOLVE, "bool good", "int good")
@@ -65,10 +65,10 @@ def test_a_port_that_locks_searches_and_changes_passes():
 
 
 def test_a_port_reads_and_sets_marks():
-    shutil.copy(PORTS / MARKING, ".")
-    build(MARKING, flags=STRICT)
+    shutil.copy(PORTS / REPAIRED, ".")
+    build(REPAIRED, "#define H2O_ENDS_READS", "#define H2O_OPERATIONS H2O_MODIFY", flags=STRICT)
     assert conform(*FOR_MARKS)["status"] == 0
-    build(MARKING, "pfs->behind |=", "pfs->behind =")
+    build(REPAIRED, "pfs->behind |=", "pfs->behind =")
     assert "state.behind[0]" in [divergence["field"] for divergence in conform(*FOR_MARKS)["divergences"]]
 
 

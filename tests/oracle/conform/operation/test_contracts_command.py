@@ -126,6 +126,7 @@ def test_inference_blames_no_repair_that_the_port_has():
     assert (report["semantics"], report["matches"]) == ("repaired-3", False)
 
 
+@pytest.mark.long
 def test_inference_does_not_blame_the_repair_whose_needless_calls_are_left_out():
     shutil.copytree(ROOT / "examples" / "repaired", "mine")
     for file, old, new in (
