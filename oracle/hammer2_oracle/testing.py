@@ -12,6 +12,7 @@ from hypothesis.stateful import initialize, rule
 
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.decision.rules import rules
+from hammer2_proofs.support.callbacks import with_callback_errors
 from hammer2_proofs.support.machines import MachineThatMustRun
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.original.decision.notation import draw as draw_slots
@@ -163,7 +164,7 @@ class DecisionMachine(MachineThatMustRun):
         expected = resolve(*configuration, self.semantics)
         if expected.outcome != Outcome.OK and not self.where_it_asserts:
             return
-        got = self.decide(configuration)
+        got = with_callback_errors(self.decide, configuration)
         if got != expected:
             raise AssertionError(differing(configuration, self.semantics, expected, got))
         if got.outcome == Outcome.OK:

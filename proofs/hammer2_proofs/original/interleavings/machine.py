@@ -296,7 +296,7 @@ class Machine(MachineThatMustRun):
             self._failure = self._failure_of_run(lambda: None)
         else:
             self._failure = self._failure_with(error)
-            raised_by(self._subject.close)
+            raised_by(self._close)
         if self._failure is None:
             return
         if not is_failure(self._failure.error):
@@ -310,6 +310,9 @@ class Machine(MachineThatMustRun):
             self._failure.annotated("These steps alone do not always repeat the failure.")
         if error is None or is_interrupt(error):
             raise_unchanged(self._failure.error)
+
+    def _close(self) -> None:
+        self._subject.close()
 
     def _count_run(self) -> None:
         is_productive = self._commits >= 2 and self._faults >= 2
@@ -327,7 +330,7 @@ class Machine(MachineThatMustRun):
             self._failure_with(interrupt).annotated(UNFINISHED)
             raise
         finally:
-            error = raised_by(self._subject.close)
+            error = raised_by(self._close)
         return None if error is None else Failure(error, steps, self._program_of(steps, "teardown"))
 
     # ---- failures

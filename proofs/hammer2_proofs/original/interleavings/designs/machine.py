@@ -17,6 +17,7 @@ from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Boun
 from hammer2_proofs.original.interleavings.designs.catching_up import ResyncRounds, must_catch_up
 from hammer2_proofs.original.interleavings.designs.plain_calls import call_plain
 from hammer2_proofs.original.interleavings.designs.rounds import Round
+from hammer2_proofs.original.interleavings.designs.run_log import RunLog
 from hammer2_proofs.original.interleavings.designs.search_clock import SearchClock
 from hammer2_proofs.original.interleavings.designs.storms import ROUNDS_PER_RUN, StormyRound
 from hammer2_proofs.original.interleavings.designs.subject import Implementation, ImplementationSubject
@@ -34,6 +35,7 @@ from hammer2_proofs.original.interleavings.raising import (
 )
 from hammer2_proofs.original.interleavings.subject import Feature, Refusal, Step
 from hammer2_proofs.support.broken_rule import first_frames
+from hammer2_proofs.support.callbacks import with_callback_errors
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 Factory = Callable[[int], Implementation]
@@ -139,12 +141,22 @@ class ImplementationMachine(Machine):
         self._resync_rounds = ResyncRounds()
         self._last_refusal: Refusal | None = None
         self._clock: SearchClock | None = None
+        self._log: Final = RunLog()
 
     @initialize()
     def _start_without_limits(self) -> None:
         if self._seed is None:  # under Hypothesis, whose own seed the program could not show
             self._seed = 0
-        self.start(Bounds(self._masters, writes=MAX_STEPS, faults=MAX_STEPS, phases=(), extras=EXTRAS))
+        self._start_logged(Bounds(self._masters, writes=MAX_STEPS, faults=MAX_STEPS, phases=(), extras=EXTRAS))
+
+    def _start_logged(self, bounds: Bounds) -> None:
+        """Start a run whose steps the user does not know."""
+        try:
+            self._log.open(self._clock.seed if self._clock else None)
+            self.start(bounds)
+        except BaseException:
+            self._log.delete()
+            raise
 
     def start(self, bounds: Bounds) -> None:
         """Create the implementation."""
@@ -158,9 +170,20 @@ class ImplementationMachine(Machine):
             "from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine",
             f"machine = ImplementationMachine({name if name.isidentifier() else 'factory'}{options})",
         ]
+        self._log.add(*opening_lines, f"machine.start({bounds!r})")
+        with_callback_errors(self._create, bounds, opening_lines)
+
+    def _create(self, bounds: Bounds, opening_lines: list[str]) -> None:
         subject = ImplementationSubject(call_plain(self._factory, "factory", bounds.masters), bounds.masters)
         self._injector = subject.injector
         self._begin(subject, bounds, opening_lines, PlainRegister if self._is_register else Register)
+
+    def _close(self) -> None:
+        try:
+            self._log.add_teardown()
+            with_callback_errors(super()._close)
+        finally:
+            self._log.delete()
 
     def inject(
         self,
@@ -198,7 +221,8 @@ class ImplementationMachine(Machine):
             self._clock.before_step()
         self._injector.step_number = len(self.steps) + 1
         before = self._now.seen
-        super().take(step)
+        self._log.add_step(step)
+        with_callback_errors(super().take, step)
         for answer, _ in self._now.answers:
             self._last_refusal = answer.refusal or self._last_refusal
         if step.rule == "resync" and must_catch_up(before) and not self._injector.is_active:
@@ -316,10 +340,11 @@ class ImplementationMachine(Machine):
     def _restarted(self) -> Machine:
         machine = ImplementationMachine(self._factory, register=self._is_register, seed=self._seed)
         machine._clock = self._clock
-        machine.start(self.bounds)
+        machine._start_logged(self.bounds)
         return machine
 
     def _failure_of_recovery(self) -> Failure | None:
+        self._log.add_teardown()
         failure = super()._failure_of_recovery()
         if failure is None:
             return None

@@ -16,7 +16,7 @@ class SearchClock:
 
     def __init__(self, seed: int, runs: int, seconds: float | None) -> None:
         self.activity = ""
-        self._seed: Final = seed
+        self.seed: Final = seed
         self._limit: Final = seconds
         self._started: Final = monotonic()
         self._next_line: float = SECONDS_BETWEEN_LINES
@@ -32,4 +32,4 @@ class SearchClock:
             self._show(f"{self.activity}, after {elapsed:.0f} s")
 
     def _show(self, text: str) -> None:
-        print(f"check_implementation with seed={self._seed}: {text}", file=sys.stderr, flush=True)
+        print(f"check_implementation with seed={self.seed}: {text}", file=sys.stderr, flush=True)
