@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import ordinary
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.store.api.arguments import check_integer, within_memory
 from hammer2_cluster.store.api.calls.changes import (
     commit_deletion,
@@ -37,7 +38,8 @@ from hammer2_cluster.store.api.storage.timed_device import check_timeout
 from hammer2_cluster.store.files.directory import check_name, shown
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES
 from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.outbox.digests import NO_FILE, Digest
+from hammer2_cluster.store.replication.outbox.digests import NO_FILE, Digest, base_after_reading
+from hammer2_cluster.store.replication.outbox.memory import ClusterMemory
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 Result = TypeVar("Result")
@@ -148,12 +150,12 @@ class Cluster(Reader):
 
     def _copy(self, name: bytes, write: Callable[[bytes], None], label: bytes | None, timeout: float | None) -> None:
         memory = self._shared.memory
-        digest = Digest() if label is None and memory.is_recording else None
+        last_piece = b""
 
         def deliver(piece: bytes) -> None:
+            nonlocal last_piece
             write(piece)
-            if digest is not None:
-                digest.update(piece)
+            last_piece = piece
 
         download = Download(name, label, deliver)  # one for all attempts, so that no piece is delivered twice
 
@@ -164,11 +166,11 @@ class Cluster(Reader):
         try:
             self._deadline(timeout).run(copy)
         except NotFoundError:
-            if digest is not None:
+            if label is None and memory.is_recording:
                 memory.read(name, NO_FILE)
             raise
-        if digest is not None:
-            memory.read(name, digest.finish())
+        if label is None and memory.is_recording:
+            memory.read(name, base_after_reading(deref(download.layout), last_piece))
 
     def status(self) -> Status:
         """Return the health of the store, without waiting for other operations.
@@ -245,8 +247,7 @@ class Cluster(Reader):
             files = files_of(contents, progress, stack)
             check_deadline()  # a source may have been slow
             digests: dict[bytes, Digest] = {}
-            if self._shared.memory.is_recording:
-                files = [file._replace(pieces=partial(_digested, file, digests)) for file in files]
+            files = [file._replace(pieces=partial(_digested, file, digests, self._shared.memory)) for file in files]
             may_join = (
                 progress is None
                 and all(isinstance(data, bytes) for data in contents.values())
@@ -274,8 +275,6 @@ class Cluster(Reader):
     def _change(self, timeout: float | None, commit: Callable[[Connection], None], blocks: int = 0) -> None:
         def work(_: Operation) -> None:
             commit(self._connection)
-            if (engine := self._connection.nodes.engine) is not None and engine.soft_types:
-                self._shared.memory.is_recording = True
             self._catch_up(blocks)
 
         self._run(timeout, work)
@@ -445,8 +444,10 @@ class Cluster(Reader):
         return self._run(timeout, work, Mode.PATIENT)
 
 
-def _digested(file: File, digests: dict[bytes, Digest]) -> Iterator[bytes]:
-    """Read a file, and keep its digest. Each attempt of a commit reads it again."""
+def _digested(file: File, digests: dict[bytes, Digest], memory: ClusterMemory) -> Iterator[bytes]:
+    """Read a file, and keep its digest if the mount has shown a need. Each attempt of a commit reads it again."""
+    if not memory.is_recording:
+        return iter(file.pieces())
     digests[file.name] = Digest()
     return digests[file.name].passing(file.pieces())
 

@@ -40,6 +40,16 @@ class Children(NamedTuple):
     """Keys whose block table no node can read."""
 
 
+class Layout(NamedTuple):
+    """One version of a file, short of its data blocks."""
+
+    inode: InodeData
+    owner: FileId | None
+    blocks: dict[int, Copies]
+    embedded: bytes | None
+    """The content, if the inode holds it."""
+
+
 def leading(copies: Copies) -> Entry:
     """Return the entry that decides an element's version."""
     return next(iter(copies.values()))
@@ -203,15 +213,26 @@ class Replicas:
 
         first, last: the offset of the first block, and of any byte in the last one.
         """
+        async for piece in self.pieces_in(await self.layout(file, first, last), first, last):
+            yield piece
+
+    async def layout(self, file: Copies, first: int = 0, last: int = KEY_MAX) -> Layout:
+        """Read a file's inode, and its table within a range of offsets. Raises DamagedError."""
         content = await self.inode(file)
         inode = InodeData.read(content)
         if is_direct(content):
-            yield content[TABLE_AT + first : TABLE_AT + inode.size]
-            return
+            return Layout(inode, None, {}, content[TABLE_AT : TABLE_AT + inode.size])
         blocks, gaps = await self.children(file, first, last)
         if gaps:
             raise _damaged(inode.name, "its block table")
-        owner = file_id(leading(file).key, leading(file).mirror_tid, content)
+        return Layout(inode, file_id(leading(file).key, leading(file).mirror_tid, content), blocks, None)
+
+    async def pieces_in(self, layout: Layout, first: int = 0, last: int = KEY_MAX) -> AsyncIterator[bytes]:
+        """Like ``pieces``, for a layout that has been read."""
+        inode, owner, blocks, embedded = layout
+        if embedded is not None:
+            yield embedded[first:]
+            return
         for offset in range(first, min(inode.size, last + 1), BLOCK_BYTES):
             data = await self.content(blocks[offset], owner) if offset in blocks else b""
             if data is None:

@@ -11,6 +11,7 @@ from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import (
     UNNAMED,
     Copies,
+    Layout,
     Range,
     Replicas,
     leading,
@@ -38,14 +39,16 @@ def name_of_gap(gap: Range) -> bytes:
     return UNNAMED + b"%x-0x%x" % gap
 
 
-def copy_file(replicas: Replicas, file: Copies, write: Callable[[bytes], object]) -> None:
-    """Pass a file to ``write`` block by block. Raises DamagedError."""
+def copy_file(replicas: Replicas, file: Copies, write: Callable[[bytes], object]) -> Layout:
+    """Pass a file to ``write`` block by block, and return its layout. Raises DamagedError."""
 
-    async def copy() -> None:
-        async for piece in replicas.pieces(file):
+    async def copy() -> Layout:
+        layout = await replicas.layout(file)
+        async for piece in replicas.pieces_in(layout):
             write(piece)
+        return layout
 
-    at_once(copy())
+    return at_once(copy())
 
 
 class View:

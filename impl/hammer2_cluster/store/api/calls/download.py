@@ -14,7 +14,7 @@ from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NotFou
 from hammer2_cluster.store.api.monitoring.node_health import Problem
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.device.frozen_queue import FrozenDevice, lost_views
-from hammer2_cluster.store.files.replicas import Copies, identity, leading
+from hammer2_cluster.store.files.replicas import Copies, Layout, identity, leading
 from hammer2_cluster.store.files.view import View, copy_file
 from hammer2_cluster.store.files.voted import VotedReader
 from hammer2_cluster.store.network.read_ahead import Lookup
@@ -53,6 +53,8 @@ class Download:
         """The number of pieces that ``write`` has got."""
         self._version: object = None
         """The identity of the file that those pieces belong to."""
+        self.layout: Layout | None = None
+        """That of the file, once it has been read to its end."""
 
     def run(self, operation: Operation) -> list[bytes]:
         """Deliver a large file. Return the pieces of a small one, which the caller delivers after the operation.
@@ -73,7 +75,7 @@ class Download:
             if view.size_of(file) > SMALL_FILE_BYTES:
                 return _Found(file, None)
             pieces: list[bytes] = []
-            copy_file(view.replicas, file, pieces.append)
+            self.layout = copy_file(view.replicas, file, pieces.append)
             return _Found(file, pieces)
 
         connection.nodes.members(Lookup(self._name, SMALL_FILE_BYTES) if self._label is None else None)
@@ -151,4 +153,4 @@ class Download:
                 self._write(piece)
                 self._delivered = pieces_read
 
-        view.copy(self._name, deliver, self._label)
+        self.layout = copy_file(view.replicas, view.find(self._name, self._label), deliver)

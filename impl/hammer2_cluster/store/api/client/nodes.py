@@ -58,6 +58,8 @@ class NodeSet:
         self.queues: Mapping[int, QueuedDevice] = {}
         """It is replaced and never changed, so any thread may read it."""
         self.engine: Engine[Inline] | None = None
+        self.has_soft_members = False
+        """Whether any mount has shown one, present or not. Any thread may read it."""
         self._new_engine: Final = partial(
             Engine, clients=clients, semantics=semantics, must_settle=not read_only, manages_queues=False
         )
@@ -312,6 +314,7 @@ class NodeSet:
             devices = self.devices()
             self.engine = self._new_engine(Inline(len(devices)), devices, trouble=self.members().trouble)
             self._masters = self.engine.control.setup.masters
+            self.has_soft_members |= bool(self.engine.soft_types)
         return self.engine
 
     @contracts.ensure(lambda self: self.engine is None)

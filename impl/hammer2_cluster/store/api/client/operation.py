@@ -37,7 +37,7 @@ class SharedConnection:
         """The operations that have begun and not ended."""
         self.downloads: Final[list[Operation]] = []
         """The operations that read frozen views of served nodes, followed by those that wait for views."""
-        self.memory: Final = ClusterMemory()
+        self.memory: Final = ClusterMemory(lambda: connection.nodes.has_soft_members)
         self.ended: Final = Signal()
         self.is_open = True
         self._process: Final = os.getpid()

@@ -1,5 +1,6 @@
 """Tell the contents of files apart."""
 
+import struct
 from collections.abc import Iterable, Iterator
 from hashlib import blake2b
 from typing import Final, NamedTuple
@@ -7,14 +8,16 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.store.files.file_data import BLOCK_BYTES, Hole, hole_of
-from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
+from hammer2_cluster.store.files.replicas import Copies, Layout, Replicas, identity, leading
 from hammer2_cluster.store.tree.chains import UUID_BYTES
-from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
+from hammer2_cluster.store.tree.inode_data import NO_ORIGIN, InodeData, is_direct
 
 NO_FILE: Final = bytes(UUID_BYTES)
 """The digest of a missing file."""
 UNREADABLE: Final = b"unreadable here".ljust(UUID_BYTES)
 """The digest of a file that the soft member cannot read. It equals that of no file of the quorum."""
+HASHED_BYTES: Final = 1 << 12
+"""An online read hashes a file up to this size, and takes the stamp of a larger one."""
 
 
 class Digest:
@@ -52,6 +55,36 @@ class Digest:
         else:
             self._hash.update(b"bytes %d;" % len(block))
             self._hash.update(block)
+
+
+def stamp_of(layout: Layout) -> bytes:
+    """Return a stand-in for the digest of a file with data blocks, without reading those.
+
+    Equal stamps mean equal contents, because a tid writes a block of one file once. A rename keeps the stamp, but
+    writing the same content again does not.
+    """
+    stamp = blake2b(digest_size=UUID_BYTES, person=b"stamp")
+    stamp.update(struct.pack("<QQQ", *(layout.owner or NO_ORIGIN), layout.inode.size))
+    for block in map(leading, layout.blocks.values()):
+        stamp.update(struct.pack("<QQ", block.key, block.mirror_tid) + block.check)
+    return stamp.digest()
+
+
+def base_after_reading(layout: Layout, last_piece: bytes) -> bytes:
+    """Return the digest of a small file, or the stamp of one whose hashing would slow its reader down."""
+    if layout.inode.size > HASHED_BYTES:
+        return stamp_of(layout)
+    digest = Digest()
+    digest.update(last_piece)
+    return digest.finish()
+
+
+async def has_stamp(replicas: Replicas, file: Copies, base: object) -> bool:
+    """Return whether the base of a write is the stamp of a file, as far as that can be read."""
+    try:
+        return stamp_of(await replicas.layout(file)) == base
+    except DamagedError:
+        return False
 
 
 class Summary(NamedTuple):

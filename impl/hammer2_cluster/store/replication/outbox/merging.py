@@ -18,7 +18,7 @@ from hammer2_cluster.store.replication.outbox.batches import (
     SoftView,
     pieces_of,
 )
-from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, outline_of, summary_of
+from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, has_stamp, outline_of, summary_of
 from hammer2_cluster.store.replication.outbox.marks import Conflict, Mark, Unread, read_mark, write_mark
 from hammer2_cluster.store.tree.inode_data import NAME_MAX, SUPERSEDED, WHITEOUT
 from hammer2_spec.store.merging import Verdict, Write, covered, verdicts
@@ -160,6 +160,8 @@ async def _plan(
     for name, writes in sorted(writes_by_name.items()):
         file = await _find(version, name)
         present = None if file is None else await _digest_of(version, source, file, is_restored=is_restored)
+        if file is not None and present != _DAMAGED_AT_THE_QUORUM:
+            await _replace_stamps(writes, version, file, deref(present))
         while True:  # leaving a write out uncovers the one that it has replaced
             results = verdicts([write.rule_input for write in writes], present, is_restored=is_restored)
             needed = [
@@ -188,6 +190,14 @@ async def _plan(
                 steps[copy] = _Step(copy, None, write)
                 conflicts.append(Conflict(name, copy))
     return plan
+
+
+async def _replace_stamps(writes: list[_SoftWrite], version: Flushed, file: Copies, digest: bytes) -> None:
+    """Give the digest of the quorum's file to the writes whose base is its stamp."""
+    for position, write in enumerate(writes):
+        base, content = write.rule_input
+        if base not in (None, digest) and await has_stamp(version.replicas, file, base):
+            writes[position] = write._replace(rule_input=Write(digest, content))
 
 
 async def _released_removals(version: Flushed, source: SoftView, batch: Batch) -> list[Conflict]:

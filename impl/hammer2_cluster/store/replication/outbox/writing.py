@@ -4,10 +4,11 @@ Nothing else may use the volume meanwhile, and it must be opened again afterward
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
-from hammer2_cluster.core.errors import NoSpaceError
+from hammer2_cluster.core.errors import DamagedError, NoSpaceError, NotFoundError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Blockref
@@ -26,7 +27,7 @@ from hammer2_cluster.store.replication.outbox.batches import (
     read_batches,
     reader_of,
 )
-from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, Digest
+from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, Digest, has_stamp
 from hammer2_cluster.store.replication.outbox.direct import DirectMount
 from hammer2_cluster.store.replication.outbox.marks import NO_BATCH
 from hammer2_cluster.store.replication.outbox.memory import Seen
@@ -145,6 +146,8 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
     old_inode = view.inode_of(replaced or {})
     shown = view.digest_of(name)
     base = base_of(name, seen, shown)
+    if shown not in (base, UNREADABLE) and _shows_stamp(view, name, base):
+        base = shown  # a digest also fits the same content in other blocks, and every release can merge it
     if holder is not None and old_inode is None and shown == NO_FILE:
         base = NO_FILE  # the write that created the file is lost
     elif file is None and base == NO_FILE:
@@ -185,6 +188,12 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
     tid = _tid_for(volume)
     seen[name] = at_once(store())
     return tid
+
+
+def _shows_stamp(view: SoftView, name: bytes, base: bytes) -> bool:
+    with suppress(NotFoundError, DamagedError):
+        return at_once(has_stamp(view.replicas, view.find(name), base))
+    return False
 
 
 def _superseded(inode: InodeData, digest: bytes) -> InodeData:
