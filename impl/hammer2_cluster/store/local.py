@@ -19,7 +19,7 @@ from hammer2_cluster.store.files.view import View
 from hammer2_cluster.store.replication._released_writer import BufferedWriter
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
-from hammer2_cluster.store.replication.failure.restores import Evidence, examine, newest_of, overtaken
+from hammer2_cluster.store.replication.failure.restores import TOO_OLD, Evidence, examine, newest_of, overtaken, too_old
 from hammer2_cluster.store.replication.outbox.member import record_types
 from hammer2_cluster.store.replication.outbox.restores import has_stray_tree, mark_on
 from hammer2_cluster.store.tree.ancestry import History
@@ -80,6 +80,7 @@ class Store:
         self.chains: Final = StoredChains(volumes, uuids=lambda _hmp, _offset: ids())
         self._roots: Final[dict[int, Root]] = {}
         """The live PFS of each node when it was opened."""
+        self._strays: list[int] = []
         self._histories: Final[dict[int, History]] = {}
         self._journal: Final = Journal(cast("ChainLayer", self.chains))
         self.on: Final = Sequential(cast("ChainLayer", self._journal), for_the_store(semantics))
@@ -156,7 +157,7 @@ class Store:
 
     def evidence(self) -> Evidence:
         """Return lower bounds on the version to serve. Raises DivergedError if the nodes hold two histories."""
-        return examine(self._histories, [*filter(self._is_stray, overtaken(self._histories))])
+        return examine(self._histories, self._strays)
 
     def _is_stray(self, node: int) -> bool:
         mark = at_once(mark_on(deref(self.volumes[newest_of(self._histories)]), node))
@@ -181,7 +182,7 @@ class Store:
         return store
 
     def _leave_old_media_out(self) -> None:
-        """Exclude any disk that a present node records as replaced (P11)."""
+        """Exclude any disk that a present node records as replaced (P11), or that is too old to be compared."""
         successors = Successors()
         volumes = [volume for volume in self.volumes if volume is not None]
         new = []  # a disk has no root until it is recorded, so the record may still name its predecessor
@@ -196,14 +197,20 @@ class Store:
                     successors.learn(root.mirror_tid, at_once(recorded(chain)))
                     self.chains.drop(chain)  # the mount reloads it as part of its cluster
         for node in (volume.hmp for volume in volumes if volume not in new and successors.has_replaced(volume)):
-            self.volumes[node] = self.chains.volumes[node] = None
-            self.trouble[node] = OLD_MEDIUM
-            self._roots.pop(node, None)
+            self._leave_out(node, OLD_MEDIUM)
         for volume in volumes:
             if (root := self._roots.get(volume.hmp)) is not None:
                 is_master = root.inode.pfs_type == PfsType.MASTER
                 receipt = at_once(read_receipt(volume))
                 self._histories[volume.hmp] = History.of(volume.header, root.mirror_tid, receipt, is_master=is_master)
+        self._strays = [*filter(self._is_stray, overtaken(self._histories))]
+        for node in too_old(self._histories, self._strays):
+            self._leave_out(node, TOO_OLD)
+
+    def _leave_out(self, node: int, cause: str) -> None:
+        self.volumes[node] = self.chains.volumes[node] = None
+        self.trouble[node] = cause
+        self._roots.pop(node, None)
 
     def run(self, operation: Coroutine[Any, Any, Result]) -> Result:
         """Run an operation, and return its result.

@@ -54,11 +54,13 @@ def may_overwrite(version: Ancestry, holding: Holding) -> bool:
         return True  # it cannot tell, and the stores of earlier releases must go on working
     if holding.write >= version.listed_from:
         return any(first <= holding.write <= last for first, last in version.sessions)
-    visit = version.visits[holding.node]
-    _, tid = version.sessions[0]
-    if version.known_from <= holding.visit.earlier <= tid and visit.last < holding.visit.earlier:
-        return False
-    return not _is_another_disk(holding, visit.sighting) and not _was_elsewhere(holding, visit, version.known_from)
+    return not _visits_show_a_fork(version, holding) and not _is_another_disk(version, holding)
+
+
+def is_too_old_to_tell(version: Ancestry, holding: Holding) -> bool:
+    """Return whether ``may_overwrite`` refuses only for lack of evidence, as it does for a node's former disk."""
+    is_unlisted = version.known_from <= holding.write < version.listed_from
+    return is_unlisted and _is_another_disk(version, holding) and not _visits_show_a_fork(version, holding)
 
 
 def _share_an_epoch(tid: int, other: int) -> bool:
@@ -66,12 +68,22 @@ def _share_an_epoch(tid: int, other: int) -> bool:
     return tid >> EPOCH_BITS == other >> EPOCH_BITS
 
 
-def _is_another_disk(holding: Holding, sighting: Sighting) -> bool:
+def _is_another_disk(version: Ancestry, holding: Holding) -> bool:
     """Return whether a node has neither the version that it was seen with, nor one that it can have taken since."""
-    restamp = holding.visit.first
-    if _share_an_epoch(restamp, sighting.committed) and sighting.committed < restamp:
-        return True  # its session is the second of that epoch
+    sighting = version.visits[holding.node].sighting
     return holding.tid != sighting.held and holding.tid < sighting.committed
+
+
+def _visits_show_a_fork(version: Ancestry, holding: Holding) -> bool:
+    """Return whether a node has taken part in a session that a version's history cannot contain."""
+    visit = version.visits[holding.node]
+    _, tid = version.sessions[0]
+    if version.known_from <= holding.visit.earlier <= tid and visit.last < holding.visit.earlier:
+        return True
+    restamp = holding.visit.first
+    if _share_an_epoch(restamp, visit.sighting.committed) and visit.sighting.committed < restamp:
+        return True  # its session is the second of that epoch
+    return _was_elsewhere(holding, visit, version.known_from)
 
 
 def _was_elsewhere(holding: Holding, visit: Visit, known_from: int) -> bool:

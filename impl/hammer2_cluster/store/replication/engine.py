@@ -28,6 +28,7 @@ from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.replication.assembly import Assembly, Client, Served
 from hammer2_cluster.store.replication.compacting import compact_fragmented, with_room
 from hammer2_cluster.store.replication.failure.failures import Cause
+from hammer2_cluster.store.replication.failure.restores import TOO_OLD
 from hammer2_cluster.store.replication.mounting import Mounter
 from hammer2_cluster.store.replication.recovering import recover
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
@@ -362,6 +363,10 @@ class Engine(Generic[Scheduler]):
         if self.trouble[n] and not self.failures.is_mounted(n):
             return self.trouble[n]
         return self.failures.causes.get(n, Cause.BEHIND).value
+
+    def is_too_old(self, n: int) -> bool:
+        """Return whether a node is left out because its disk is too old to be compared."""
+        return self.trouble[n] == TOO_OLD and not self.failures.is_mounted(n)
 
     def fence(self) -> None:
         """Let no further write of this engine reach a device."""

@@ -21,7 +21,7 @@ from hammer2_cluster.store.files.replicas import Replicas
 from hammer2_cluster.store.replication.assembly import Mounted
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors, recorded
-from hammer2_cluster.store.replication.failure.restores import Observed, examine, newest_of, overtaken
+from hammer2_cluster.store.replication.failure.restores import TOO_OLD, Observed, examine, newest_of, overtaken, too_old
 from hammer2_cluster.store.replication.outbox.marks import read_mark
 from hammer2_cluster.store.replication.outbox.restores import has_stray_tree, mark_on
 from hammer2_cluster.store.tree.ancestry import History
@@ -142,6 +142,9 @@ class Mounter:
         }
         strays = [node for node in overtaken(histories) if await self._is_stray(on, node, newest_of(histories))]
         evidence = examine(histories, strays)
+        for node in too_old(histories, strays):
+            self._leave_out(root, node, TOO_OLD)
+            del histories[node]
         observed = {}
         for node, history in histories.items():
             is_certain = found[node].is_confirmed and opened[node].volume.is_settled  # no crash can change its tid
@@ -171,9 +174,12 @@ class Mounter:
         """Disconnect the disks that have a successor."""
         for node in roots:
             if self._successors.has_replaced(opened[node].volume):
-                self.trouble[node] = OLD_MEDIUM
-                self._runner.disconnect(node)
-                self._chains.volumes[node] = cluster.array[node].chain = None
+                self._leave_out(cluster, node, OLD_MEDIUM)
+
+    def _leave_out(self, cluster: Cluster, node: int, cause: str) -> None:
+        self.trouble[node] = cause
+        self._runner.disconnect(node)
+        self._chains.volumes[node] = cluster.array[node].chain = None
 
     def _pfs(self, roots: dict[int, Root], nmasters: int) -> Pfs:
         """Return the PFS that the newest root describes. Raises UnavailableError unless the masters come first."""

@@ -13,7 +13,8 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.outbox.batches import SoftView
+from hammer2_cluster.store.replication.failure.restores import TOO_OLD
+from hammer2_cluster.store.replication.outbox.batches import MemberError, SoftView
 from hammer2_cluster.store.replication.outbox.marks import Conflict
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, flushed_volume
 from hammer2_cluster.store.replication.outbox.memory import Seen, copy_and_remember
@@ -46,6 +47,8 @@ class EngineMember(Member, ABC):
     def _require_quorum(self) -> None:
         if not self._engine.has_quorum():
             raise QuorumLostError("too few masters are connected")
+        if self._engine.is_too_old(self.node):
+            raise MemberError(f"node {self.node}: {TOO_OLD}")
 
 
 class _ThreadedMember(EngineMember):

@@ -9,6 +9,7 @@
     free_extents   the buddy allocator
     freemap        reference counts
     enlarging      moving a volume to a larger device
+    images, old_images     replacing an image file, and keeping its predecessor
     chain          a blockref in memory, with its references, locks and children
     volume         one node: its device, header, freemap and chains
     lookup, insertion, deletion, modification, flush     the chain operations

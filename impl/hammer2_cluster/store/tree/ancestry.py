@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.store.tree.lineage import Receipt, contradicts
 from hammer2_cluster.store.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.store.tree.volume_header import NO_ANCESTRY, VolumeHeader
-from hammer2_spec.store.descent import Ancestry, Holding, Sighting, Visit, may_overwrite
+from hammer2_spec.store.descent import Ancestry, Holding, Sighting, Visit, is_too_old_to_tell, may_overwrite
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 _BOUNDS: Final = struct.Struct("<QQ")
@@ -87,14 +87,24 @@ class History(NamedTuple):
 
     def lacks_by_ancestry(self, node: int, held: "History") -> bool:
         """Return whether this version is at or after the one on a node's receipt, and does not descend from it."""
+        records = self._records(node, held)
+        return records is not None and not may_overwrite(*records)
+
+    def cannot_tell(self, node: int, held: "History") -> bool:
+        """Return whether ``lacks_by_ancestry`` holds only because a node is too old, and nothing shows a fork."""
+        records = self._records(node, held)
+        return records is not None and is_too_old_to_tell(*records) and not self.lacks_by_lineage(held)
+
+    def _records(self, node: int, held: "History") -> tuple[Ancestry, Holding] | None:
+        """Return the arguments of the rule, if it applies."""
         receipt = held.receipt
         if receipt is None or held.tid == self.tid or held.tid & SOFT_WRITE or not self._must_contain(receipt):
-            return False
+            return None
         if (ancestry := _unpack(self.ancestry, self.tid)) is None:
-            return False
+            return None
         own = _unpack(held.ancestry, held.tid)
         visit = own.visits[node] if own else Visit()
-        return not may_overwrite(ancestry, Holding(node, held.tid, receipt.tid, receipt.write, visit))
+        return ancestry, Holding(node, held.tid, receipt.tid, receipt.write, visit)
 
     def lacks_by_lineage(self, held: "History") -> bool:
         """Return the same by the masters that took part. Only this works after a write of a release up to 0.8.0."""

@@ -5,6 +5,7 @@ import os
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from enum import Enum, auto
 from pathlib import Path
 from typing import Final
 
@@ -18,13 +19,13 @@ from hammer2_cluster.store.tree.ancestry import History
 from hammer2_cluster.store.tree.chains import at_once
 from hammer2_cluster.store.tree.lineage import read_receipt
 from hammer2_cluster.store.tree.making import format_volume
+from hammer2_cluster.store.tree.old_images import OLD as OLD  # noqa: PLC0414 - released from here
+from hammer2_cluster.store.tree.old_images import old_images, set_aside, with_suffix
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError, VolumeHeader, read_headers
 
 REPLACEMENT: Final = ".replacement"
 """The suffix of a new image while it is formatted."""
-OLD: Final = ".old"
-"""The suffix of a replaced image until its successor is complete."""
 _UNRECOGNIZED: Final = ".unrecognized"
 """The suffix of a file that stood in the way of a replacement, and could not be compared. It is never deleted."""
 IMAGE_LOG: Final = logging.getLogger("hammer2_cluster.images")
@@ -50,10 +51,6 @@ def format_like(device: Device, node: int, peer: VolumeHeader) -> None:
     )
 
 
-def _with_suffix(path: Path, suffix: str) -> Path:
-    return path.with_name(path.name + suffix)
-
-
 @contextmanager
 def new_image(path: Path, size: int, before_switch: Callable[[], None] = lambda: None) -> Iterator[FileDevice]:
     """Yield a blank device that then takes an image's place atomically. Raises DeviceError, OSError.
@@ -61,7 +58,7 @@ def new_image(path: Path, size: int, before_switch: Callable[[], None] = lambda:
     If the image is a link, the device is made at the link's target, which need not exist.
     """
     target = real_path(path)
-    new = _with_suffix(target, REPLACEMENT)
+    new = with_suffix(target, REPLACEMENT)
     try:
         new.unlink(missing_ok=True)
         with closing(FileDevice.make(new, size, like=path)) as device:
@@ -83,9 +80,10 @@ def swap_in(path: Path, node: int, size: int, peer: VolumeHeader, fill: Callable
     """Like ``swap_image``, with an image that ``fill`` has written."""
     try:
         _require_replaceable(path, node, peer)
-        _spare_a_renamed_image(path, peer)
-        keep = _keep_old_image
-        if path.is_symlink() and _is_unrecognized(path):
+        keep: Callable[[Path], None] = set_aside
+        if _cannot_be_opened(path):
+            keep = _keep_unrecognized
+        elif path.is_symlink() and _is_unrecognized(path):
             _require_size_of_image(real_path(path), (size, peer.size))
             keep = _keep_unrecognized
         with new_image(path, size, lambda: keep(path)) as device:
@@ -101,17 +99,23 @@ def _require_replaceable(path: Path, node: int, peer: VolumeHeader) -> None:
     target = real_path(path)
     if os.path.lexists(target) and not target.is_file():
         raise ValueError("is not a regular file; put a link to a file in its place, or remove it")
-    if target.exists() and not os.access(target, os.R_OK):
-        raise ValueError("cannot be compared without the permission to read it; give that, or move it away")
     if not path.is_symlink():
         return
     if not target.parent.is_dir():
         raise ValueError(f"links to {target}, whose directory is missing; mount the disk, or remove the link")
-    kept = _with_suffix(target, OLD)
-    if kept.exists() and real_path(_with_suffix(path, OLD)) != kept:
-        raise ValueError(f"its old image cannot be kept, because {kept} exists; move that away")
     if (header := _header_at(path)) and (header.clid, header.slot) != (peer.clid, node):
         raise ValueError(f"links to {target}, the image of another node or store; change the link")
+
+
+def _cannot_be_opened(path: Path) -> bool:
+    """Return whether there is a file that nobody can have compared. Raises ValueError if a permission would help."""
+    try:
+        os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
+    except ordinary(PermissionError):
+        raise ValueError("cannot be compared without the permission to read it; give that, or move it away") from None
+    except ordinary(OSError):
+        return path.exists()
+    return False
 
 
 def newest_header(device: Device) -> VolumeHeader | None:
@@ -120,13 +124,25 @@ def newest_header(device: Device) -> VolumeHeader | None:
     return max(headers, key=lambda header: header.generation, default=None)
 
 
-def has_other_history(device: Device, header: VolumeHeader, current: VolumeHeader) -> bool:
-    """Return whether an image has a committed write that the current version of its store lacks."""
+class Descent(Enum):
+    """Whether the current version of a store has the committed writes of an image."""
+
+    CONTAINED = auto()
+    FORKED = auto()
+    TOO_OLD_TO_TELL = auto()
+
+
+def descent_of(device: Device, header: VolumeHeader, current: VolumeHeader) -> Descent:
+    """Compare an image with the current version of its store."""
     if (receipt := at_once(read_receipt(Volume(device, header)))) is None:
-        return False
+        return Descent.CONTAINED
     held = History.of(header, header.mirror_tid, receipt)
     version = History.of(current, current.mirror_tid, None)
-    return version.tid < receipt.tid or version.lacks_by_lineage(held) or version.lacks_by_ancestry(header.slot, held)
+    if version.cannot_tell(header.slot, held):
+        return Descent.TOO_OLD_TO_TELL
+    if version.tid < receipt.tid or version.lacks_by_lineage(held) or version.lacks_by_ancestry(header.slot, held):
+        return Descent.FORKED
+    return Descent.CONTAINED
 
 
 def _observed(path: Path) -> Device:
@@ -156,63 +172,40 @@ def _require_size_of_image(target: Path, sizes: tuple[int, int]) -> None:
         raise ValueError(f"links to {target}, which is neither an image nor blank; change the link, or move that away")
 
 
-def _keep_for_good(file: Path, reason: str) -> None:
-    kept = _with_suffix(file, _UNRECOGNIZED)
+def _keep_unrecognized(path: Path) -> None:
+    file = real_path(path)
+    kept = with_suffix(file, _UNRECOGNIZED)
     while os.path.lexists(kept):
-        kept = _with_suffix(kept, "+")
+        kept = with_suffix(kept, "+")
     file.replace(kept)
     sync_directory(file.parent)
-    IMAGE_LOG.warning("%s %s; it is kept as %s", file, reason, kept)
+    IMAGE_LOG.warning("%s could not be read as an image; it is kept as %s", file, kept)
 
 
-def _keep_unrecognized(path: Path) -> None:
-    _keep_for_good(real_path(path), "was a destroyed image or another file")
-
-
-def _spare_a_renamed_image(path: Path, peer: VolumeHeader) -> None:
-    """Without an image beside it, an old one was moved there by the user. It must not pass for a compared one."""
-    old = _with_suffix(path, OLD)
-    if not path.exists() and old.exists() and not _is_unrelated(old, peer, _observed):
-        _keep_for_good(old, "was not compared with the other nodes")
-
-
-def _keep_old_image(path: Path) -> None:
-    """Give an image a second name, unless an earlier one has it. A linked image stays on its own disk."""
-    old = _with_suffix(path, OLD)
-    if not path.exists() or old.exists():
-        return
-    target = real_path(path)
-    kept = _with_suffix(target, OLD)
-    old.unlink(missing_ok=True)  # a link to a disk that is gone
-    if path.is_symlink():
-        old.symlink_to(kept)
-        sync_directory(path.parent)
-    try:
-        kept.hardlink_to(target)
-    except ordinary(OSError):  # without hard links, the node is absent for a moment
-        target.replace(kept)
-    sync_directory(target.parent)
-
-
-def _is_unrelated(old: Path, current: VolumeHeader | None, open_image: Callable[[Path], Device]) -> bool:
-    """Return whether an old image is readable, and the current version is not known to descend from it."""
+def _is_forgotten(old: Path, path: Path, open_image: Callable[[Path], Device]) -> bool:
+    """Return whether a restore or a new store has outdated the comparison that ``replace`` made of an old image."""
     with suppress(BadVolumeError, DeviceError), closing(open_image(old)) as image:
-        if header := newest_header(image):
-            return current is None or header.clid != current.clid or has_other_history(image, header, current)
+        if (header := newest_header(image)) and (current := _header_at(path, open_image)):
+            return header.clid != current.clid or descent_of(image, header, current) is Descent.FORKED
     return False
 
 
 def retire_image(path: Path, open_image: Callable[[Path], Device] = _observed) -> None:
-    """Delete the predecessor of an image, if there is one. A user may have given that name to another image."""
-    old = _with_suffix(path, OLD)
-    if os.path.lexists(old) and _is_unrelated(old, _header_at(path, open_image), open_image):
-        IMAGE_LOG.warning(
-            "%s may hold changes that the store lacks; save them with 'store rescue', and move it away", old
-        )
-        return
-    with tolerate(OSError):
-        kept = real_path(old)
-        is_ours = kept == _with_suffix(real_path(path), OLD) or (old.is_symlink() and _header_at(old, open_image))
-        if is_ours and kept.name.endswith(OLD):  # otherwise the user has made the link
-            kept.unlink(missing_ok=True)
-        old.unlink(missing_ok=True)
+    """Delete the predecessors of an image that the store has set aside, and warn of other files with their names."""
+    for old in old_images(path):
+        old.remove_remains()
+        if not os.path.lexists(old.path) or old.is_in_use():
+            continue
+        if not old.is_owned():
+            _warn_of_kept(old.path, "the store has no record of setting it aside")
+        elif _is_forgotten(old.path, path, open_image):
+            _warn_of_kept(old.path, "it holds changes that the store lacks")
+            with tolerate(OSError):
+                old.disown()  # the evidence would fade
+        else:
+            with tolerate(OSError):
+                old.delete()
+
+
+def _warn_of_kept(old: Path, reason: str) -> None:
+    IMAGE_LOG.warning("%s is kept, because %s; save what you need with 'store rescue', and move it away", old, reason)

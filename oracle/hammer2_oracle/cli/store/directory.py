@@ -143,7 +143,7 @@ def _is_an_image(file: Path, store: Path) -> bool:
     name = target.name.removesuffix(UNFINISHED).removesuffix(OLD)
     if target.parent == real_path(store) and (IMAGE.fullmatch(name) or NODE_FILE.fullmatch(name)):
         return True
-    for image in (*store.glob("[0-7].img"), *store.glob(f"[0-7].img{OLD}"), *store.glob("[0-7].node")):
+    for image in (*store.glob("[0-7].img"), *store.glob(f"[0-7].img{OLD}*"), *store.glob("[0-7].node")):
         if real_path(image) == target or (file.exists() and image.exists() and image.samefile(file)):
             return True
     return False

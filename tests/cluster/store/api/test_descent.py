@@ -14,6 +14,7 @@ from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.device.memory import MemoryDevice
 from hammer2_cluster.store.local import Store
 from hammer2_cluster.store.replication.engine import Engine
+from hammer2_cluster.store.replication.failure.restores import TOO_OLD
 from hammer2_cluster.store.replication.session import opening
 from hammer2_cluster.store.tree import ancestry
 from hammer2_cluster.store.tree.layout import RECEIPT_OFFSET
@@ -84,6 +85,18 @@ def require_refusal(disks, node):
     assert contents(disks) == before
 
 
+def require_left_out(disks, node):
+    before = bytes(disks[node].content)
+    with h2.Cluster(Connection(Devices(disks))) as cluster:
+        cluster.put("old", cluster.get("old"))
+        assert {report.node: report.why for report in cluster.resync() if report.why} == {node: TOO_OLD}
+        status = cluster.status()
+        assert (status.writable, status.nodes[node].problem) == (True, TOO_OLD)
+        with pytest.raises(h2.DivergedError, match=TOO_OLD):
+            cluster.replace(node)
+    assert disks[node].content == before
+
+
 @pytest.mark.usefixtures("_any_list")
 @pytest.mark.parametrize("kind", NODES)
 @pytest.mark.parametrize("has_stand_in", [False, True])
@@ -92,10 +105,14 @@ def test_a_disk_from_before_a_restore_is_refused_and_nothing_changes(kind, has_s
     node, former, disks = with_backup(kind, lost)
     put(disks, "acknowledged", *(() if has_stand_in else (node,)), commands=later)
     disks[node] = former[node]
-    if kind == "master" or later > lost:
-        require_refusal(disks, node)
-    with opened(disks) as cluster, pytest.raises(h2.DivergedError):
-        cluster.resync()
+    looks_like_a_former_disk = has_stand_in and later > max(lost, ancestry.MAX_SESSIONS)
+    if kind != "master" and looks_like_a_former_disk:
+        require_left_out(disks, node)
+    else:
+        if kind == "master" or later > lost:
+            require_refusal(disks, node)
+        with opened(disks) as cluster, pytest.raises(h2.DivergedError):
+            cluster.resync()
     assert names_on(disks) == {b"old", b"last copy", b"acknowledged"}
     with opened(disks, node) as cluster:
         assert all(report.in_step for report in cluster.replace(node))
@@ -219,5 +236,6 @@ def test_a_node_that_returns_costs_no_file_and_is_refused_only_after_a_restore(s
             disks = random_history(seed, has_restore=has_restore)
             before = names_on(disks)
             with opened(disks) as cluster, suppress(h2.DivergedError) if has_restore else nullcontext():
-                assert all(report.in_step for report in cluster.resync())
+                for report in cluster.resync():
+                    assert report.in_step or (has_restore and (report.node, report.why) == (3, TOO_OLD))
         assert names_on(disks) == before

@@ -84,7 +84,7 @@ def test_a_document_behind_the_name_of_an_old_image_is_kept(store):
     document = store.parent / "notes.old"
     document.write_bytes(b"notes")
     (store / "2.img.old").symlink_to(document)
-    good("replace", store, "2")
+    assert run("replace", store, "2").exit_code == 0
     assert document.read_bytes() == b"notes"
 
 

@@ -15,6 +15,7 @@ from hammer2_cluster.store.api.errors import ClusterError, DamagedError, NoSpace
 from hammer2_cluster.store.device.device import Device
 from hammer2_cluster.store.files.directory import about, with_name
 from hammer2_cluster.store.files.filesystem import Filesystem
+from hammer2_cluster.store.replication.failure.restores import TOO_OLD
 from hammer2_cluster.store.replication.outbox.batches import MemberError
 from hammer2_cluster.store.replication.outbox.marks import Mark, read_mark
 from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, Purpose, flushed_volume
@@ -79,6 +80,8 @@ class ConnectedMember(Member):
 
     def _require_quorum(self) -> None:
         self._connection.view()
+        if self._connection.engine.is_too_old(self.node):
+            raise MemberError(f"node {self.node}: {TOO_OLD}")
 
     def _committed_mark(self) -> Mark | None:
         view = self._connection.view()

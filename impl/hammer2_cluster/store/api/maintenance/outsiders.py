@@ -6,8 +6,8 @@ from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.errors import NoQuorumError, StoreError
 from hammer2_cluster.store.device.device import Device, DeviceError
 from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.failure.restores import refusal
-from hammer2_cluster.store.tree.images import has_other_history, newest_header
+from hammer2_cluster.store.replication.failure.restores import refusal, refusal_as_too_old
+from hammer2_cluster.store.tree.images import Descent, descent_of, newest_header
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import BadVolumeError
 
@@ -28,7 +28,7 @@ def holders_of(connection: Connection, view: View) -> dict[int, Volume]:
 
 
 def require_same_history(connection: Connection, node: int) -> None:
-    """Raise StoreError for the image of another store, and DivergedError for one with writes that this store lacks."""
+    """Raise StoreError for the image of another store, and DivergedError for one whose writes this store may lack."""
     view = connection.view()
     if not is_left_out(connection, node):
         return
@@ -52,7 +52,10 @@ def require_same_history(connection: Connection, node: int) -> None:
                 f"node {node} cannot be replaced, it has an image of node {header.slot}, which may hold "
                 "pending writes; give it back its name, or move it away"
             )
-        if has_other_history(image, header, current):
+        descent = descent_of(image, header, current)
+        if descent is Descent.TOO_OLD_TO_TELL:
+            raise refusal_as_too_old(node)
+        if descent is Descent.FORKED:
             raise refusal(node, "the other nodes lack")
 
 

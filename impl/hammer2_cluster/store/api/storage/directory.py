@@ -32,9 +32,10 @@ from hammer2_cluster.store.device.queued import QueuedDevice, queue_of, wait_for
 from hammer2_cluster.store.network.remote import Faults, RemoteNode
 from hammer2_cluster.store.network.turns import Turns
 from hammer2_cluster.store.tree.enlarging import enlarge_image
-from hammer2_cluster.store.tree.images import OLD, retire_image, swap_image, swap_in
+from hammer2_cluster.store.tree.images import retire_image, swap_image, swap_in
 from hammer2_cluster.store.tree.making import make_durable
 from hammer2_cluster.store.tree.members import Members
+from hammer2_cluster.store.tree.old_images import OLD
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import VolumeHeader
 
@@ -415,6 +416,8 @@ class Directory(Media):
                     _awaited(queue, queue.barrier())  # an earlier call that fails would drop the request
                 self._at_remote(node, lambda remote: remote.replace(size))
             else:
+                if queue := self._opened.queues().get(node):
+                    queue.drain()  # a write after the swap would pass for a user's change of the old image
                 swap_image(self._path / f"{node}.img", node, size, peer)
             notes.change(self._path, node, None)
         except TimedOutError:
@@ -455,7 +458,9 @@ class Directory(Media):
         """See ``Media``."""
         with ExitStack() as stack:
             devices: list[Device] = []
-            for path in sorted(self._own_path().glob(f"?.img{OLD}")):
+            for path in sorted(self._own_path().glob(f"?.img{OLD}*")):
+                if path.suffix.rstrip("+") != OLD:
+                    continue
                 with suppress(DeviceError):
                     devices.append(
                         stack.enter_context(closing(TimedDevice(partial(_file, path, False, True), str(path))))

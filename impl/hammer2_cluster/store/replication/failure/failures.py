@@ -22,7 +22,7 @@ from hammer2_cluster.store.files.directory import UnavailableError, shown
 from hammer2_cluster.store.files.pfs import LABEL, Root, find_root, make_root, root_chain, roots_of
 from hammer2_cluster.store.replication.failure import replacements
 from hammer2_cluster.store.replication.failure.replacements import OLD_MEDIUM, Successors
-from hammer2_cluster.store.replication.failure.restores import Evidence, Observed, examine
+from hammer2_cluster.store.replication.failure.restores import Evidence, Observed, examine, refusal_as_too_old, too_old
 from hammer2_cluster.store.replication.state.actions import Action
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.ancestry import History, Present
@@ -429,12 +429,19 @@ class Failures:
             Evidence(committed=receipt.tid, witness=volume.hmp).require(latest_tid)
 
     def _compare(self, node: int, history: History, strays: Collection[int]) -> None:
-        """Raise DivergedError if a returning node has another history than the others have by now."""
+        """Raise DivergedError if a returning node has another history than the others have by now, or may have."""
+        masters = self._control.setup.masters
+        history = history._replace(is_master=node < masters)
         for other in self._roots.copy().keys() - {node, *self.soft_types}:
             tid = self._control.now.node(other).durable_tid
             if tid and self._control.knows(other):
-                known = History.of(self.root(other).volume.header, tid, self._receipts.get(other))
-                examine({node: history, other: known}, strays)
+                known = History.of(
+                    self.root(other).volume.header, tid, self._receipts.get(other), is_master=other < masters
+                )
+                pair = {node: history, other: known}
+                examine(pair, strays)
+                if node in too_old(pair, strays):
+                    raise refusal_as_too_old(node)
 
     async def _heed_receipt(self, volume: Volume, held_tid: int) -> None:
         """Add a late node's receipt to the evidence. Raises DivergedError if the others lack its write."""

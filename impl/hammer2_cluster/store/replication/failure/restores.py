@@ -1,12 +1,17 @@
 """Compare the nodes' receipts and histories before a session may overwrite any version."""
 
 from collections.abc import Collection, Mapping
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from hammer2_cluster.store.files.directory import DivergedError
 from hammer2_cluster.store.tree.ancestry import History
 from hammer2_cluster.store.tree.lineage import Receipt
 from hammer2_spec.store.descent import Sighting
+
+TOO_OLD: Final = (
+    "its image is too old to be compared with the others; put the node's newer image back, "
+    "or save its files with 'store rescue', move it away and replace the node"
+)
 
 
 class Evidence(NamedTuple):
@@ -46,6 +51,15 @@ def overtaken(nodes: Mapping[int, History]) -> list[int]:
     ]
 
 
+def too_old(nodes: Mapping[int, History], strays: Collection[int]) -> list[int]:
+    """Return the nodes to leave out, because they may or may not have another history. They have no vote."""
+    return [
+        number
+        for number in overtaken(nodes)
+        if number not in strays and nodes[newest_of(nodes)].cannot_tell(number, nodes[number])
+    ]
+
+
 def examine(nodes: Mapping[int, History], strays: Collection[int] = ()) -> Evidence:
     """Return the bounds that the nodes prove. Raises DivergedError if they hold two histories.
 
@@ -55,11 +69,17 @@ def examine(nodes: Mapping[int, History], strays: Collection[int] = ()) -> Evide
         for other, version in nodes.items():
             is_kept = number in strays or other in strays
             if version.lacks_by_lineage(held) or (not is_kept and version.lacks_by_ancestry(number, held)):
-                raise refusal(number, f"are not in the history of node {other}")
+                if held.is_master or not version.cannot_tell(number, held):  # otherwise see too_old
+                    raise refusal(number, f"are not in the history of node {other}")
     receipts = {number: node.receipt for number, node in nodes.items() if node.receipt is not None}
     newest = max((node.tid for node in nodes.values() if node.is_master), default=0)
     committed, witness = max(((receipt.tid, number) for number, receipt in receipts.items()), default=(0, 0))
     return Evidence(newest, committed, witness)
+
+
+def refusal_as_too_old(node: int) -> DivergedError:
+    """Return the error for a call that would change a node that is ``too_old``."""
+    return DivergedError(f"node {node}: {TOO_OLD}")
 
 
 def refusal(node: int, conflict: str) -> DivergedError:

@@ -109,7 +109,7 @@ class Member(ABC):
 
     @abstractmethod
     def _require_quorum(self) -> None:
-        """Raise UnavailableError unless a commit can be expected to succeed."""
+        """Raise UnavailableError unless a commit can be expected to succeed, and MemberError if the disk is too old."""
 
     @abstractmethod
     def _commit(self, merge: Merge) -> None:

@@ -16,7 +16,7 @@ from hammer2_cluster.store.files.directory import shown
 from hammer2_cluster.store.files.filesystem import MAX_SNAPSHOTS
 from hammer2_cluster.store.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.store.replication.disks import tree_diff
-from hammer2_cluster.store.replication.failure.restores import refusal
+from hammer2_cluster.store.replication.failure.restores import refusal, refusal_as_too_old
 from hammer2_cluster.store.replication.outbox import restores
 from hammer2_cluster.store.replication.outbox.batches import Batch, read_batches
 from hammer2_cluster.store.replication.outbox.marks import Mark, read_mark
@@ -141,10 +141,15 @@ class OldVersion:
         return await self._has_diverged(sources, live) or restores.is_stray(*await self._merges(sources, live))
 
     async def _has_diverged(self, sources: Sources, live: Copies) -> bool:
+        new, held = await self._histories(sources, live)
+        return new.lacks_by_ancestry(self._steps.target, held)
+
+    async def _histories(self, sources: Sources, live: Copies) -> tuple[History, History]:
+        """Return the history of the new version, and that of this one."""
         root = self._steps.root
         receipt = await self._steps.at_target(partial(read_receipt, root.volume))
         new = History(leading(live).mirror_tid, False, sources.lineage, None, sources.ancestry)
-        return new.lacks_by_ancestry(self._steps.target, History.of(root.volume.header, root.bref.mirror_tid, receipt))
+        return new, History.of(root.volume.header, root.bref.mirror_tid, receipt)
 
     async def _merges(self, sources: Sources, live: Copies) -> _Merges:
         steps = self._steps
@@ -165,7 +170,8 @@ class OldVersion:
         """
         steps = self._steps
         batches, own, mark = await self._merges(sources, live)
-        has_diverged = await self._has_diverged(sources, live)
+        new, held = await self._histories(sources, live)
+        has_diverged = new.lacks_by_ancestry(steps.target, held)
         if restores.is_stray(batches, own, mark):
             forgotten = await self._forgotten_snapshots(sources, live)
             if has_diverged or forgotten or await kept.has_whole_file(self._replicas, await self._changed_files()):
@@ -176,6 +182,8 @@ class OldVersion:
                     restores.RESTORED,
                     labels,
                 )
+        elif new.cannot_tell(steps.target, held):
+            raise refusal_as_too_old(steps.target)
         elif has_diverged:
             raise refusal(steps.target, f"are not in the history of node {sources.primary}")
         # A batch of 0.6.0 has no parent. The own mark stands in for that, and this pass replaces it.
