@@ -68,7 +68,7 @@ def test_a_port_reads_and_sets_marks():
     shutil.copy(PORTS / REPAIRED, ".")
     build(REPAIRED, "#define H2O_ENDS_READS", "#define H2O_OPERATIONS H2O_MODIFY", flags=STRICT)
     assert conform(*FOR_MARKS)["status"] == 0
-    build(REPAIRED, "pfs->behind |=", "pfs->behind =")
+    build(REPAIRED, "pmp->behind |=", "pmp->behind =")
     assert "state.behind[0]" in [divergence["field"] for divergence in conform(*FOR_MARKS)["divergences"]]
 
 
