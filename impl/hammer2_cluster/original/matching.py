@@ -46,6 +46,7 @@ def comparison(on: Runner, cluster: Cluster) -> Callable[[int], None]:
     """Return the step by which a member leaves, on its node, unless it is in sync with the vote just taken."""
     view = view_of(on, cluster)
     states = by_slot({i: _state_of(chain) for i, chain in cluster.members()})
+    has_changes_below = all(_has_changes_below(chain) for _, chain in cluster.members())
     refs = cluster.refs
 
     def compare(i: int) -> None:
@@ -53,7 +54,10 @@ def comparison(on: Runner, cluster: Cluster) -> Callable[[int], None]:
         if on.semantics.kept_unreadable and chain.error and chain.bref.type == BrefType.INDIRECT:
             if tid_of(on, chain) == view.tid:  # its error excludes it, and a later search may avoid this block
                 return
-        if not votes.is_in_sync(view, states, slot_for(on, cluster, i, chain), _state_of(chain)):
+        identity, flags = _state_of(chain)
+        if has_changes_below and _has_changes_below(chain) and (identity, flags) not in states:
+            flags ^= ChainFlag.MODIFIED  # the same change of an entry modifies other block tables on each node
+        if not votes.is_in_sync(view, states, slot_for(on, cluster, i, chain), (identity, flags)):
             release(on, cluster.array[i], view.flags & ClusterFlag.LOCKED != 0, refs)
             if chain.error and type_of(cluster, i) == PfsType.MASTER:  # a later key of a scan may need its vote
                 cluster.array[i].resumes_at = chain.bref.key + 2**chain.bref.keybits
@@ -61,7 +65,11 @@ def comparison(on: Runner, cluster: Cluster) -> Callable[[int], None]:
     return compare
 
 
-def _state_of(chain: Chain) -> Hashable:
+def _has_changes_below(chain: Chain) -> bool:
+    return bool(inode_of(chain).flags & ChainFlag.ONFLUSH)
+
+
+def _state_of(chain: Chain) -> tuple[Element | None, int]:
     """Return a chain's identity, and the flags of the writes that no flush has given a tid yet."""
     return identity_of(chain), chain.flags & (ChainFlag.DELETED | ChainFlag.MODIFIED)
 

@@ -14,6 +14,8 @@ from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import flushed_table_of
 from hammer2_cluster.reference.targets import check_key_is_free, is_in_a_wrong_slot
 from hammer2_cluster.reference.transaction import Transaction, WouldBlockError
+from hammer2_cluster.store.tree.deletion import destroy
+from hammer2_cluster.store.tree.inode_data import is_direct
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Resolve
 
@@ -47,6 +49,8 @@ async def run(transaction: Transaction, operation: Callable[..., Any], bound: in
         _refuse_a_deadlock(transaction.client, cluster)
     if cluster and operation in _MAKING_WRITABLE:
         await _wait_for_readers(on, cluster)
+    if cluster and operation is operations.resize and on.semantics.believed_writes:
+        await _join_the_tree_of(on, arguments["cparent"], cluster)
     result: Any
     if cluster and operation is operations.snapshot:
         result = await _snapshot_of_the_last_commit(transaction, cluster, arguments["name"])
@@ -55,12 +59,29 @@ async def run(transaction: Transaction, operation: Callable[..., Any], bound: in
         result = await result if inspect.iscoroutine(result) else result
     if operation is operations.modsync and not result:
         transaction.edits.note_modsync(deref(cluster), deref(focus))
+        await discard_replaced_tables(on, deref(cluster))
+    if result and operation in (operations.wdata, operations.modify_ip):
+        transaction.edits.show_in(result)
     if operation is operations.from_chain and not is_in_a_wrong_slot(result):
         # It takes over a lock, and the cluster that has supplied the chain keeps its own.
         await on.tell(result, lambda _: on.chains.lock(arguments["chain"], Resolve.NEVER | Resolve.SHARED))
     if operation is operations.parent:
         await _leave_out_stale_nodes(on, result, deref(cluster))
     return result
+
+
+async def discard_replaced_tables(on: Runner, cluster: Cluster) -> None:
+    """Drop the indirect blocks that some nodes still have below embedded data. They would be part of a new table."""
+
+    async def discard_at(i: int) -> None:
+        chain = deref(cluster.array[i].chain)
+        if chain.bref.type != BrefType.INODE or chain.data is None or not is_direct(chain.data):
+            return
+        for child in at_its_node(chain).children.all():
+            if all(below.bref.type == BrefType.INDIRECT and not below.locks for below in child.subtree()):
+                destroy(child)
+
+    await on.tell(cluster, discard_at)
 
 
 def _refuse_a_deadlock(client: int, cluster: Cluster) -> None:
@@ -82,6 +103,13 @@ async def _wait_for_readers(on: Runner, cluster: Cluster) -> None:
 
     await wait_for(on.ask(cluster, lock_member, until=on.quorum_of(cluster)))
     await recheck(on, cluster)
+
+
+async def _join_the_tree_of(on: Runner, parent: Cluster | None, cluster: Cluster) -> None:
+    """A move into or out of a snapshot leaves each cluster of the element with its former PFS, against L632."""
+    if parent is not None and cluster.pmp is not parent.pmp and is_locked(cluster):
+        cluster.pmp = parent.pmp
+        await recheck(on, cluster)
 
 
 async def _snapshot_of_the_last_commit(transaction: Transaction, source: Cluster, name: str) -> int:

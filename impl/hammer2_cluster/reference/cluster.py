@@ -10,6 +10,7 @@ from typing import Any, Final, NoReturn, Self, TypeVar, cast, overload
 
 from hammer2_cluster.core.errors import NoQuorumError, StoreError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.reference.arguments import check_entry_name, check_number, check_switches, phase_named
 from hammer2_cluster.reference.contents import FILE_NAME, contents_of, damage_in, new_disks, pending_in, snapshots_in
@@ -257,9 +258,6 @@ class ReferenceCluster:
         self._require_up(node)
         if during is None:
             self._disks[node].lose_power()
-            for lock in self.soft_locks:
-                if lock.node == node:
-                    end_lock(lock, StoreError(f"node {node} has failed"))
             self._engine.step()
         else:
             self._disks[node].fails_during = phase_named(during)
@@ -415,7 +413,7 @@ class ReferenceCluster:
             node: any node, even a failed one.
         """
         self._check_node(node)
-        return dict(pending_in(self._disks[node].durable, node))
+        return dict(pending_in(self._disks[node].durable, node)) if self._types[node] in SOFT_TYPES else {}
 
     @property
     def planned_failures(self) -> dict[int, Phase]:

@@ -5,6 +5,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.modifying import modify
 from hammer2_cluster.reference.arguments import check_data
+from hammer2_cluster.reference.calling import discard_replaced_tables
 from hammer2_cluster.reference.contents import FILE_NAME, data_in
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.lock import Lock
@@ -44,5 +45,6 @@ class LockedFile(Lock):
         async def overwrite() -> None:
             await edit_inode(self._transaction.on, self._cluster, inode, bytes(data))
             self._transaction.edits.note_overwritten(lambda chain: chain is at_its_node(rdata(self._cluster)))
+            await discard_replaced_tables(self._transaction.on, self._cluster)
 
         self._transaction.perform(overwrite)

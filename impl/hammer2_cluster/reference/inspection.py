@@ -1,7 +1,7 @@
 """The parts of a reference cluster that its checkers see, but its users do not."""
 
 from collections.abc import Hashable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from hammer2_cluster.reference.cluster import ReferenceCluster
 from hammer2_cluster.reference.contents import elements_in, miscounts_in
@@ -9,7 +9,28 @@ from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.reference.stepping import SteppedEngine
 
 
-class ClusterOnImages(ReferenceCluster):
+class StrictCluster(ReferenceCluster):
+    """A step raises AssertionError if a commit leaves a node out for its content. A resync would hide that bug."""
+
+    def _start_engine(self, clients: int) -> None:
+        super()._start_engine(clients)
+        self._engine.observers.append(_NoDifferences(self._engine.differences))
+
+
+class _NoDifferences(NamedTuple):
+    differences: list[str]
+
+    def before_a_step(self) -> None:
+        """Only a step commits."""
+
+    def after_a_step(self) -> None:
+        if self.differences:
+            first = self.differences[0]
+            self.differences.clear()
+            raise AssertionError(first)
+
+
+class ClusterOnImages(StrictCluster):
     """Nodes that start from the images of an earlier cluster with the same types."""
 
     _first_snapshot_id = 1 << 64  # beyond those in the images

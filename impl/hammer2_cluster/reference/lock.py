@@ -15,7 +15,7 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.reference import calling
 from hammer2_cluster.reference.arguments import bind, locks_exclusively
 from hammer2_cluster.reference.contents import Version, data_in
-from hammer2_cluster.reference.operations import WRITING, snapshot
+from hammer2_cluster.reference.operations import WRITING
 from hammer2_cluster.reference.status import Decision, decision_of
 from hammer2_cluster.reference.targets import check_target
 from hammer2_cluster.reference.transaction import LockState, Target, Transaction
@@ -157,8 +157,9 @@ class Lock:
         if is_upgrade and self._transaction.engine.is_locked_out(self.client, shared=False):
             self._transaction.refuse_to_wait()
         check_target(self._transaction.engine, operation.__name__, bound.arguments)
-        if operation is snapshot:
-            self._transaction.check_edits()
+        for argument in bound.arguments.values():
+            if isinstance(argument, Cluster) and not self._is_foreign(argument):
+                self._transaction.edits.watch(argument)
         result = self._perform(operation, bound)
         if operation in WRITING:
             self._transaction.require_space()
@@ -195,12 +196,11 @@ class Lock:
                 raise interruption
 
     def _is_foreign(self, argument: object) -> bool:
-        clusters = {self.cluster, *self._returned}
         match argument:
             case Cluster():
-                return argument not in clusters
+                return argument is not self._cluster and argument not in self._returned
             case Chain():
-                return all(cluster.slot_of(argument) is None for cluster in clusters)
+                return all(cluster.slot_of(argument) is None for cluster in (self._cluster, *self._returned))
             case Pfs():
                 return argument is not self.cluster.pmp
             case _:

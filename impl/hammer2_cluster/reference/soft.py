@@ -7,7 +7,7 @@ from typing import Final, Self, TypeVar
 
 from icontract import ViolationError
 
-from hammer2_cluster.core.errors import NotFoundError
+from hammer2_cluster.core.errors import NotFoundError, StoreError
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.reference.arguments import check_data
 from hammer2_cluster.reference.contents import FILE_NAME
@@ -120,6 +120,8 @@ class SoftLock:
         """Whether the lock is held, released or failed."""
         self.error: Exception | None = None
         """The error that has ended the lock, if any."""
+        self._watch: Final = _PowerWatch(engine, self)
+        engine.observers.append(self._watch)
         if not shared:
             self._hold.enter_context(engine.lending(self.node))
             engine.step()
@@ -193,6 +195,7 @@ class SoftLock:
         if self.error is not None:
             raise self.error
         self._require_lock("unlock")
+        self._watch.stop()  # only the write knows the outcome of a crash inside it
         try:
             if self._is_modified:
                 with self._engine.interruptible():
@@ -217,6 +220,7 @@ class SoftLock:
     def _let_go(self, error: Exception | None) -> None:
         self.error = error
         self.state = LockState.RELEASED if error is None else LockState.FAILED
+        self._watch.stop()
         self._hold.close()
 
     def _require_lock(self, operation: str) -> None:
@@ -225,6 +229,25 @@ class SoftLock:
             if self.error is not None:
                 violation.add_note(f"The lock has failed: {self.error}")
             raise violation
+
+
+class _PowerWatch:
+    """Ends a lock when its node fails, which a planned failure does inside any step."""
+
+    def __init__(self, engine: SteppedEngine, lock: SoftLock) -> None:
+        self._engine: Final = engine
+        self._lock: Final = lock
+
+    def before_a_step(self) -> None:
+        if not self._engine.disks[self._lock.node].has_power:
+            end_lock(self._lock, StoreError(f"node {self._lock.node} has failed"))
+
+    def after_a_step(self) -> None:
+        self.before_a_step()
+
+    def stop(self) -> None:
+        if self in self._engine.observers:
+            self._engine.observers.remove(self)
 
 
 def end_lock(lock: SoftLock, error: Exception) -> None:

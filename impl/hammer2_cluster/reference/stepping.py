@@ -21,6 +21,7 @@ from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.filesystem import ListedFilesystem
+from hammer2_cluster.reference.journal import ContentJournal
 from hammer2_cluster.reference.status import ShownCluster
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.simulated import Stuck
@@ -28,6 +29,7 @@ from hammer2_cluster.store.files.pfs import LABEL
 from hammer2_cluster.store.files.replicas import Copies
 from hammer2_cluster.store.replication.assembly import Served
 from hammer2_cluster.store.replication.engine import Engine
+from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync
 from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store.replication.resynchronization.sources import Sources
@@ -37,7 +39,7 @@ from hammer2_cluster.store.replication.state.numbering import zero_sequence
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import UUID_BYTES
 from hammer2_cluster.store.tree.content import Content
-from hammer2_cluster.store.tree.write_digest import SPOILED
+from hammer2_cluster.store.tree.write_digest import SPOILED, Journal
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.store.protocol.state import majority
 from hammer2_spec.vocabulary import PfsType
@@ -112,6 +114,8 @@ class SteppedEngine(Engine[Inline]):
         self.disks: Final = disks
         self.caches: Final = caches
         """The nodes that the operations see as CACHE members. To the protocol and on their disks they are slaves."""
+        self.differences: Final[list[str]] = []
+        """The commits at which nodes have had different content after the same calls. Correct use leaves none."""
         self.resyncs: Final[list[RequestedResync]] = []
         super().__init__(Inline(len(disks)), disks, clients=clients, semantics=semantics)
         for node, disk in enumerate(disks):
@@ -123,6 +127,12 @@ class SteppedEngine(Engine[Inline]):
         pfs.pfs_types = [PfsType.CACHE if node in caches else each for node, each in enumerate(pfs.pfs_types)]
         for number, client in enumerate(self.clients):
             vars(client.on)["chains"] = CallLog(self._chain_layer(number))
+
+    def _new_journal(self, below: ChainLayer) -> Journal:
+        return ContentJournal(below, self.disks, self._root_of, self.differences.append)
+
+    def _root_of(self, node: int) -> StoredChain:
+        return self.failures.root(node)
 
     def _chain_layer(self, client: int) -> ChainLayer:
         return cast("ChainLayer", self._assembly.journals[client])
@@ -142,16 +152,21 @@ class SteppedEngine(Engine[Inline]):
     def step(self) -> None:
         """Run until every node and client waits. Raises Stuck in a livelock, or the error of a resync worker."""
         self.require_no_step()
-        for observer in self.observers:
+        for observer in list(self.observers):
             observer.before_a_step()
         self._is_stepping = True
         try:
             self._run_until_all_wait()
-            while self._disconnect_a_failed_node() or self._end_a_lost_session() or self._admit_a_client():
+            while (
+                self._disconnect_a_failed_node()
+                or self._end_a_lost_session()
+                or self._admit_a_client()
+                or self._end_a_deadlock()
+            ):
                 self._run_until_all_wait()
         finally:
             self._is_stepping = False
-            for observer in self.observers:
+            for observer in list(self.observers):
                 observer.after_a_step()
         for node, resync in enumerate(self.resyncs):
             if self.is_in_sync(node) or not self.disks[node].has_power:
@@ -267,6 +282,18 @@ class SteppedEngine(Engine[Inline]):
     def _disconnect_a_failed_node(self) -> bool:
         """Disconnect one node that has lost power, and return whether there was one still in service."""
         return any(self.failures.disconnected(node) for node in sorted(self.failures.away))
+
+    def _end_a_deadlock(self) -> bool:
+        """Remount one node at which all holders of locks wait, and return whether there was one.
+
+        A late node can get to a ``parent`` long after the client has checked that it keeps the order of the locks.
+        """
+        for node, root in self.roots().items():
+            if waiting := self.runner.nodes[node].waiting_clients():
+                holders = {holder for chain in root.top().subtree() for holder in chain.lock.holders}
+                if len(holders) > 1 and holders <= waiting and self.failures.disconnected(node, Cause.STALL):
+                    return True
+        return False
 
     def _end_a_lost_session(self) -> bool:
         """End one lost session of a client that is idle, in line or only reading, and return whether there was one.

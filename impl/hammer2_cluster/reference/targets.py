@@ -9,12 +9,13 @@ from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import content_of, flushed_table_of, has_elements
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.store.files.catalog import MARKS
+from hammer2_cluster.store.replication.resynchronization.own_keys import own_keys
 from hammer2_cluster.store.tree.blockref import last_key
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import own
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData, is_direct
 from hammer2_cluster.store.tree.insertion import Range, live_ranges
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, SET_COUNT, BrefType, ChainFlag
+from hammer2_spec.vocabulary import KEY_MAX, SET_COUNT, BrefType, ChainFlag
 
 
 def check_target(engine: SteppedEngine, operation: str, arguments: Mapping[str, Any]) -> None:
@@ -63,8 +64,8 @@ def _check_source(engine: SteppedEngine, chain: Chain) -> None:
 
 
 def _check_written(engine: SteppedEngine, operation: str, chain: StoredChain) -> None:
-    if chain.flags & ChainFlag.DESTROY:
-        raise ValueError(f"{operation} cannot take an element that is already deleted permanently")
+    if chain.flags & ChainFlag.DESTROY and chain.data is None:
+        raise ValueError(f"{operation} needs the data of an element that is deleted permanently; load it before that")
     if operation == "delete" and any(inner.is_boundary() for inner in chain.subtree()):
         raise ValueError("the root directory cannot be deleted")
     if operation in ("resize", "setmethod_check") and not chain.path():
@@ -113,8 +114,11 @@ def check_key_is_free(engine: SteppedEngine, operation: str, arguments: Mapping[
 
 
 def _check_not_reserved(engine: SteppedEngine, directory: StoredChain, keys: Range) -> None:
-    if directory is directory.volume.super_root and keys.key < DIRHASH_VISIBLE:
-        raise ValueError(f"the keys of the super-root below {DIRHASH_VISIBLE:#x} are reserved for each node's own use")
+    if directory is directory.volume.super_root:
+        for reserved in own_keys(has_soft_members=bool(engine.soft_types)):
+            key = max(keys.key, reserved.key)
+            if key in keys and key in reserved:
+                raise ValueError(f"key {key:#x} of the super-root is reserved for each node's own use")
     for node in engine.soft_types if directory.is_boundary() else ():
         if MARKS[node] in keys:
             raise ValueError(f"key {MARKS[node]} of the directory is reserved for the soft member {node}")

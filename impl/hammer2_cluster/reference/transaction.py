@@ -119,7 +119,7 @@ class Transaction:
         self.cancel(WouldBlockError(f"client {self.client} would wait for a chain that another client has locked"))
         self.raise_error()
 
-    def check_edits(self) -> None:
+    def _check_edits(self) -> None:
         """Raise ViolationError if a flush would lose an edit, or store it on only some of the nodes."""
 
         async def check() -> None:
@@ -132,7 +132,7 @@ class Transaction:
 
     def release(self) -> None:
         """Unlock the target, and commit the write. Raises UnknownOutcomeError, NoSpaceError or ViolationError."""
-        self.check_edits()
+        self._check_edits()
         with self.engine.interruptible():
             volumes = [self.engine.failures.root(node).volume for node in self.engine.writing_nodes(self.client)]
             self.state = LockState.RELEASED

@@ -242,11 +242,15 @@ class Node:
                 return begun.errand
         return self._first_in_queue()
 
+    def waiting_clients(self) -> set[Hashable]:
+        """Return the clients whose next step has begun, and waits."""
+        return {begun.errand.client for begun in self._waiting}
+
     def _first_in_queue(self) -> Errand | None:
         """Return the first queued step whose client has no step waiting here."""
         if not self._waiting:
             return next(iter(self._queue), None)
-        held_up = {begun.errand.client for begun in self._waiting}
+        held_up = self.waiting_clients()
         return next((errand for errand in self._queue if errand.client not in held_up), None)
 
     def _next(self) -> _Begun | None:

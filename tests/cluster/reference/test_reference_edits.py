@@ -45,7 +45,7 @@ def assert_refused(cluster, lock, mistake, *calls):
 
 @pytest.mark.parametrize(
     ("offset", "mistake"),
-    [(512, "block table"), (1023, "block table"), *((offset, "root") for offset in (0x51, 0x86, 0x87, 0xA0, 0x100))],
+    [(512, "block table"), (1023, "block table"), *((offset, "root") for offset in (0x51, 0x86, 0x87, 0x90, 0x100))],
 )
 def test_the_fields_of_one_node_cannot_be_edited(cluster, offset, mistake):
     directory = cluster.lock_directory()

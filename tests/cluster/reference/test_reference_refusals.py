@@ -74,8 +74,9 @@ def test_a_snapshot_does_not_flush_an_unsynchronized_directory(cluster):
     directory = cluster.lock_directory()
     directory.call(op.modify, directory.cluster, 0)
     directory.call(op.wdata, directory.cluster).data[9] = 1
+    directory.call(op.snapshot, directory.cluster, "copy")
     with pytest.raises(ViolationError, match="modsync"):
-        directory.call(op.snapshot, directory.cluster, "copy")
+        directory.unlock()
 
 
 @pytest.mark.parametrize("shared", [False, True])

@@ -40,7 +40,7 @@ def block_table(lock):
 
 
 def deleted(lock, flags=0):
-    parent, file = find(lock, lock.cluster, FILE)
+    parent, file = find(lock, lock.cluster, FILE, op.Lookup.NODATA)
     lock.call(op.delete, parent, file, flags)
     return parent, file
 
@@ -56,7 +56,7 @@ def deleted(lock, flags=0):
         (lambda lock: (op.snapshot, new_directory_with_an_entry(lock), "s"), "last commit"),
         (lambda lock: (op.delete, super_root(lock), lock.cluster, 0), "root directory"),
         (lambda lock: (op.delete, *deleted(lock), 0), "already deleted"),
-        (lambda lock: (op.modify, deleted(lock, op.Delete.PERMANENT)[1], 0), "already deleted"),
+        (lambda lock: (op.modify, deleted(lock, op.Delete.PERMANENT)[1], 0), "deleted permanently"),
         (lambda lock: (op.delete, make_inode(lock, lock.cluster, 5), make_inode(lock, lock.cluster, 6), 0), "above"),
         (lambda lock: (op.resize, None, lock.cluster, block_table(lock), 10, 0), "block table"),
         (lambda lock: (op.setmethod_check, super_root(lock), 0), "super-root"),
@@ -138,7 +138,7 @@ def test_any_element_of_the_super_root_is_copied_or_refused(cluster):
             directory.call(op.snapshot, directory.cluster, str(number))
     bring_back(cluster, 0)
     with pytest.raises(ValueError, match="reserved"), cluster.lock_directory() as directory:
-        make_inode(directory, super_root(directory), 1)
+        make_inode(directory, super_root(directory), op.dirhash(b"ROOT") - (1 << 63))
 
 
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 20))])

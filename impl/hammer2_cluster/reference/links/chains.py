@@ -41,7 +41,7 @@ class LinkedChains:
     async def _call(self, name: str, *arguments: object) -> object:
         first = next(argument for argument in arguments if isinstance(argument, Chain | ClusterItem))
         chain = first.chain if isinstance(first, ClusterItem) else first
-        results = await cast("Mirror", chain).link.call(name, *arguments)
+        results = await cast("Mirror", deref(chain)).link.call(name, *arguments)
         return results[0] if len(results) == 1 else tuple(results)
 
     async def root(self, node: int) -> Chain:

@@ -155,11 +155,11 @@ class Replicas:
                 found[entry.key][node] = entry
         return dict(sorted(found.items())), gaps
 
-    async def roots(self, super_roots: Mapping[int, Entry]) -> dict[int, Copies]:
-        """Return every node's PFS roots by key, whatever their versions."""
+    async def roots(self, super_roots: Mapping[int, Entry], first: int = DIRHASH_VISIBLE) -> dict[int, Copies]:
+        """Return every node's PFS roots from a first key on, whatever their versions."""
         roots: dict[int, Copies] = {}
         for node, top in super_roots.items():
-            for entry in (await below(self.read, node, top, DIRHASH_VISIBLE, KEY_MAX)).elements:
+            for entry in (await below(self.read, node, top, first, KEY_MAX)).elements:
                 roots.setdefault(entry.key, {})[node] = entry
         return roots
 

@@ -100,6 +100,7 @@ class Assembly:
         grace: int,
         *,
         resumes_queues: bool = True,
+        new_journal: Callable[[ChainLayer], Journal] = Journal,
     ) -> None:
         """Connect the shared parts. No client exists yet.
 
@@ -110,12 +111,13 @@ class Assembly:
             control: a new control state for these nodes.
             grace: ticks that a node may take to answer.
             resumes_queues: see ``Failures``.
+            new_journal: makes a client's journal on top of the nodes' chains.
         """
         self._runner: Final = runner
         self._mounted: Final = mounted
         self._control: Final = control
         self._grace: Final = grace
-        self.journals: Final = [Journal(cast("ChainLayer", mounted.chains)) for _ in control.state.clients]
+        self.journals: Final = [new_journal(cast("ChainLayer", mounted.chains)) for _ in control.state.clients]
         """The chain layer of each client."""
         runner.shared.state = lambda: control.now
         self.failures: Final = Failures(

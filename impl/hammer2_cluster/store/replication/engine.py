@@ -13,6 +13,7 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.original import life_cycle
 from hammer2_cluster.original.as_of import narrowed
+from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.node import Node
@@ -40,6 +41,7 @@ from hammer2_cluster.store.replication.session.sessions import LOST
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.replication.state.numbering import random_sequence
 from hammer2_cluster.store.tree.content import Content
+from hammer2_cluster.store.tree.write_digest import Journal
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.store.participation import Member, may_go_on_without
 from hammer2_spec.store.protocol.state import Phase, majority
@@ -121,6 +123,9 @@ class Engine(Generic[Scheduler]):
     def _port(self, device: Device, node: Node) -> FaultyDevice:
         return FaultyDevice(device, node)
 
+    def _new_journal(self, below: ChainLayer) -> Journal:
+        return Journal(below)
+
     def _assemble(self, mounter: Mounter, clients: int, semantics: Semantics) -> None:
         mounted = mounter.mount()
         self.chains = mounted.chains
@@ -139,7 +144,13 @@ class Engine(Generic[Scheduler]):
         self.control.changed = self.runner.wake
         self.runner.shared.pulse = self._pulse
         self._assembly = Assembly(
-            self.runner, mounted, self.devices, self.control, self.grace, resumes_queues=self._manages_queues
+            self.runner,
+            mounted,
+            self.devices,
+            self.control,
+            self.grace,
+            resumes_queues=self._manages_queues,
+            new_journal=self._new_journal,
         )
         self.failures = self._assembly.failures
         for node, cause in enumerate(self.trouble):

@@ -114,6 +114,12 @@ class StoredChain(Chain):
             return content is not None and not is_direct(content)
         return self.bref.type in HAS_TABLE
 
+    def hidden_children(self) -> "list[StoredChain]":
+        """Return the children that are still in memory although embedded data has replaced their table."""
+        if not len(self.children) or self.content is None or len(self.content) != self.bytes or self.has_table():
+            return []
+        return self.children.all()
+
     def table(self) -> BlockTable:
         """Return the chain's block table. Its content must be in memory."""
         content = self.content
@@ -135,6 +141,13 @@ class StoredChain(Chain):
         """The chain's location, for messages."""
         kind = BrefType(self.bref.type).name.lower().replace("_", " ")
         return f"{kind} {self.bref.key:#x} at block {self.bref.data_off & ~0x3F:#x}"
+
+    def top(self) -> "StoredChain":
+        """Return the volume's chain, or the deleted chain at or above this one."""
+        top = self
+        while top.parent is not None:
+            top = top.parent
+        return top
 
     def path(self) -> tuple[int, ...]:
         """Return the keys of the inodes above it and its own, without the super-root and the indirect blocks."""

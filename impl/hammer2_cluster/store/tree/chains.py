@@ -21,6 +21,7 @@ from hammer2_spec.vocabulary import (
     DIRHASH_VISIBLE,
     INODE_BYTES,
     BrefType,
+    ChainFlag,
     ClusterFlag,
     Error,
     Lookup,
@@ -171,8 +172,13 @@ class StoredChains:
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
         """Delete a chain. One without a parent is already deleted."""
-        if parent is not None:
-            await deletion.delete(own(parent), own(chain), flags)
+        if parent is None:
+            return
+        if self.content is Content.ANY_TREE and not chain.flags & (ChainFlag.BMAPPED | ChainFlag.DELETED):
+            # Attaching the chain has changed the tables of only the nodes that needed an indirect block for it. But the
+            # directory must get a new tid on all. The store's filesystem modifies each inode whose elements it changes.
+            await modification.modify(own(parent))
+        await deletion.delete(own(parent), own(chain), flags)
 
     async def modify(self, chain: Chain, flags: int) -> None:
         """Make a chain writable."""

@@ -3,7 +3,6 @@
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.lookup import first_entry
 from hammer2_cluster.store.tree.modification import clear, modify, setflush
-from hammer2_cluster.store.tree.volume import parent_of
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Delete
 
 
@@ -15,7 +14,7 @@ async def delete(parent: StoredChain, chain: StoredChain, flags: int) -> None:
         await modify(parent)
         if parent.error:
             return  # the volume has failed, so nothing will be written
-        index = parent.table().find(chain.bref.key)
+        index = parent.table().find(chain.bref.key) if parent.has_table() else None
         if index is not None:
             parent.table().remove(index)
     volume = chain.volume
@@ -63,7 +62,4 @@ def destroy(top: StoredChain) -> None:
 
 def is_detached(chain: StoredChain) -> bool:
     """Return whether a chain is unreachable from the volume's root."""
-    top = chain
-    while (above := parent_of(top)) is not None:
-        top = above
-    return top is not chain.volume.vchain
+    return chain.top() is not chain.volume.vchain

@@ -29,6 +29,9 @@ def _children_first(top: StoredChain) -> list[StoredChain]:
     for chain in order:  # the list grows during the loop
         if chain.flags & ChainFlag.ONFLUSH:
             chain.flags &= ~ChainFlag.ONFLUSH
+            for child in chain.hidden_children():  # its entry would overwrite the embedded data
+                destroy(child)
+                chain.volume.take_out(child)
             order.extend(_to_flush(chain))
     return order[::-1]
 

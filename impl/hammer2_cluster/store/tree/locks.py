@@ -77,6 +77,11 @@ class ChainLock:
         return caller in self._holders
 
     @property
+    def holders(self) -> list[Hashable]:
+        """The callers that hold the lock."""
+        return list(self._holders)
+
+    @property
     def is_exclusive(self) -> bool:
         """Whether any caller holds the lock exclusively."""
         return any(not all(holds) for holds in self._holders.values())

@@ -48,6 +48,8 @@ async def modify(chain: StoredChain, flags: int = 0, nradix: int | None = None) 
     volume = chain.volume
     was_modified = bool(chain.flags & ChainFlag.MODIFIED)
     size = chain.bytes if nradix is None else 1 << nradix
+    if chain.flags & ChainFlag.DESTROY:
+        volume.detached.add(chain.top())  # the next sync discards it again
     set_modified(chain)
     set_update(chain)
     setflush(chain.parent)

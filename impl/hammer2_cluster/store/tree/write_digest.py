@@ -51,6 +51,10 @@ class Journal:
         """Return a node's digest, or NOTHING if it is unchanged."""
         return self._digests.get(n, NOTHING)
 
+    def final_digest(self, n: int) -> bytes:
+        """Return the digest by which a node counts for the commit. Runs at the node, after all changes."""
+        return self.digest(n)
+
     def spoil(self, n: int) -> None:
         """Mark a node as out of sync, because it missed a change that its digest may not show."""
         self._digests[n] = SPOILED

@@ -42,6 +42,7 @@ from hammer2_proofs.original.interleavings.parts import (
     Piece,
     RemoveRepairs,
     Replay,
+    Restarts,
     Trees,
     pieces_of,
 )
@@ -73,6 +74,8 @@ STANDARD: Final[Sequence[Part]] = (
     Interface.OUTCOMES,
     Interface.LOSSES,
     Interface.CHANGES,
+    Interface.UNEVEN,
+    Restarts(PREPARED),
     Absences(BESIDE_A_READER, Coverage.ONCE),
     Replay(OF_THE_OTHER_RULES, depth=0),
 )

@@ -24,6 +24,7 @@ from hammer2_proofs.original.interleavings.cluster.trees.search import (
     sampled_pairs,
     single_changes,
 )
+from hammer2_proofs.original.interleavings.cluster.trees.uneven import UnevenCase, uneven_cases
 from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.fixed_point import compare_without_renumbering, explore
 from hammer2_proofs.original.interleavings.model.values import World
@@ -104,6 +105,21 @@ class Absences(NamedTuple):
         return Runs(f"absences of {self.shape}: {self.coverage.value}", "absences", runs)
 
 
+class Restarts(NamedTuple):
+    """A restart of each prepared state while a master is down."""
+
+    states: Sequence[Prepared]
+
+    def runs(self) -> Runs:
+        """Return a run for each state and each master."""
+        runs = [
+            partial(_report, partial(prepared.restart_without, master), f"from {prepared.name}")
+            for prepared in self.states
+            for master in range(prepared.bounds.masters)
+        ]
+        return Runs("a restart of each prepared state without each master", "sequences", runs)
+
+
 class Trees(Enum):
     """Changes of small trees on the reference cluster, which one node misses or alone has."""
 
@@ -125,9 +141,12 @@ class Interface(Enum):
     LOSSES = f"each kind of lock loses each node, seed {DEFAULT_SEED}"
     ALL_LOSSES = "each kind of lock loses each node at every moment"
     CHANGES = f"two related changes of a tree, seed {DEFAULT_SEED}"
+    UNEVEN = f"changes of uneven block tables beside a late node, seed {DEFAULT_SEED}"
 
-    def cases(self) -> Sequence[Outcome | Case]:
+    def cases(self) -> Sequence[Outcome | Case | UnevenCase]:
         """Return the cases, which are independent."""
+        if self is Interface.UNEVEN:
+            return list(uneven_cases(DEFAULT_SEED))
         if self is Interface.CHANGES:
             return [*related_pairs(DEFAULT_SEED), *outlived_elements()]
         if self in (Interface.LOSSES, Interface.ALL_LOSSES):
@@ -203,7 +222,7 @@ class RemoveRepairs:
         print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
 
 
-OnCluster = Replay | Absences | Trees | Interface | Classes | AllRules
+OnCluster = Replay | Restarts | Absences | Trees | Interface | Classes | AllRules
 Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
 Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs | Classes | AllRules
 
@@ -212,7 +231,7 @@ def pieces_of(part: Part) -> list[Piece]:
     """Split a part. A fixed point and a tour of the classes are one search each."""
     if isinstance(part, Replay) and part.depth > 1:
         return [Replay([prepared], part.depth) for prepared in part.states]
-    if not isinstance(part, Absences | Trees | Interface):
+    if not isinstance(part, Restarts | Absences | Trees | Interface):
         return [part]
     title, total, runs = part.runs()
     pieces: list[Piece] = []

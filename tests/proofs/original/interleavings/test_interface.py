@@ -26,14 +26,17 @@ CLASSES = [each for each in PUBLIC if inspect.isclass(each) and hasattr(each, "_
 
 
 def watched(function, missing):
-    """Add a function and its options to a set. A call removes those that it uses, and its error."""
+    """Add a function, its options and its empty bytes to a set. A call removes those that it uses, and its error."""
     signature, name = inspect.signature(function), function.__qualname__
     defaults = {key: each.default for key, each in signature.parameters.items() if each.default is not each.empty}
     missing.update([name], (f"{name}({option})" for option in defaults))
+    of_bytes = [key for key, each in signature.parameters.items() if each.annotation in (bytes, bytes | None)]
+    missing.update(f"{name}({key}) empty" for key in of_bytes)
 
     @wraps(function)
     def call(*arguments, **options):
         given = signature.bind(*arguments, **options).arguments
+        missing.difference_update(f"{name}({key}) empty" for key in of_bytes if given.get(key) == b"")
         try:
             result = function(*arguments, **options)
         except Exception as error:
@@ -78,7 +81,11 @@ def test_every_public_method_option_and_documented_error_is_reached(monkeypatch)
 
 def test_an_unused_method_or_option_is_noticed(monkeypatch):
     missing = unreached(monkeypatch, [ReferenceCluster], OUTCOMES.cases()[:1])
-    assert {"ReferenceCluster.merge", "ReferenceCluster.lock(soft)"} <= missing
+    assert {
+        "ReferenceCluster.merge",
+        "ReferenceCluster.lock(soft)",
+        "ReferenceCluster.lock_read_only(name) empty",
+    } <= missing
     assert "ReferenceCluster.lock(client)" not in missing
 
 
@@ -125,7 +132,17 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
             "focus is None or focus.data is None",
             "False",
         ),
-        (LOSSES, "exclusive soft", "cluster:ReferenceCluster.fail", "lock.node == node", "True"),
+        (
+            LOSSES,
+            "exclusive soft",
+            "soft:_PowerWatch.before_a_step",
+            "self._engine.disks[self._lock.node]",
+            "self._engine.disks[0]",
+        ),
+        (OUTCOMES, "empty_base", "soft:SoftLock.modify", "base is not None", "base"),
+        (OUTCOMES, "a_late_snapshot", "stepping:SteppedEngine.step", "self._end_a_deadlock()", "False"),
+        (OUTCOMES, "holds='a reference'", "edits:Edits._belongs_to_another_client", "self._shared", "False"),
+        (command.Interface.UNEVEN, "convert", "calling:discard_replaced_tables", "destroy(child)", "pass"),
         (
             OUTCOMES,
             "behind_another",
@@ -162,6 +179,10 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
     ids=[
         "takeover",
         "soft crash",
+        "empty base",
+        "deadlock",
+        "reader",
+        "replaced table",
         "name",
         "slave ahead",
         "refusal",

@@ -277,8 +277,16 @@ def _take_over(chain: StoredChain, entry: Entry, content: bytes | bytearray) -> 
     data[:] = content
     if chain.has_table():
         data[TABLE] = own_table
+    take_attributes(chain, entry)
+
+
+def take_attributes(chain: StoredChain, entry: Entry) -> None:
+    """Copy the fields of a blockref that say nothing about its place, its block or its version."""
     chain.bref.methods = entry.methods
     chain.bref.flags = entry.flags
+    chain.bref.copyid = entry.copyid
+    chain.bref.vradix = entry.vradix
+    chain.bref.modify_tid = entry.modify_tid
 
 
 async def link(root: StoredChain, path: Path, entry: Entry) -> None:

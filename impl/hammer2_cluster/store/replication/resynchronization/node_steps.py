@@ -10,11 +10,14 @@ from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.store.device.device import DeviceError
 from hammer2_cluster.store.files.directory import UnavailableError, with_name
 from hammer2_cluster.store.replication.failure.failures import Failures
+from hammer2_cluster.store.replication.resynchronization.own_keys import own_keys
 from hammer2_cluster.store.replication.state.control import Control
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import StoredChains
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_spec.store.protocol.state import syncing
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
 Result = TypeVar("Result")
 
@@ -56,6 +59,12 @@ class NodeSteps:
     def root(self) -> StoredChain:
         """The target's PFS root, which each remount replaces."""
         return self.failures.root(self.target)
+
+    def copies(self, key: int) -> bool:
+        """Return whether the element at a key of the super-root is replicated."""
+        if self.chains.content is Content.FILES:
+            return key >= DIRHASH_VISIBLE
+        return not any(key in keys for keys in own_keys(has_soft_members=bool(self.failures.soft_types)))
 
     async def at(self, node: int, step: Callable[[], Awaitable[Result]]) -> Result:
         """Run a step at a node, for as long as its device is active. Raises Interrupted, or the step's error."""

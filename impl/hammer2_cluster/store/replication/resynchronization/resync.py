@@ -41,7 +41,7 @@ from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.promises import SOFT_WRITE
 from hammer2_spec.store.protocol.resynchronization import needs_sync
 from hammer2_spec.store.protocol.state import Client, Phase, State
-from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, BrefType, ChainFlag
+from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, BrefType, ChainFlag
 
 CHECKPOINT_EVERY: Final = 1000
 """Blocks copied between two checkpoints, which is the most work that a crash of the target loses."""
@@ -64,10 +64,6 @@ def is_out_of_sync(control: Control, n: int) -> bool:
     node = state.nodes[n]
     sessions = _by_epoch(state.clients)
     return needs_sync(state.clients[sessions[0]], node) if sessions else not node.eligible
-
-
-def _may_be_a_snapshot(entry: Entry, root: StoredChain) -> bool:
-    return entry.type == BrefType.INDIRECT or (entry.key >= DIRHASH_VISIBLE and entry.key != root.bref.key)
 
 
 class Resync:
@@ -263,8 +259,13 @@ class Resync:
             sources.lineage = root.volume.header.lineage
             sources.ancestry = root.volume.header.ancestry
             above = deref(root.volume.super_root)
-            sources.has_snapshots = bool(above.error) or any(_may_be_a_snapshot(entry, root) for entry in above.table())
+            sources.has_snapshots = bool(above.error) or any(
+                self._may_be_a_snapshot(entry, root) for entry in above.table()
+            )
             return root.entry()
+
+    def _may_be_a_snapshot(self, entry: Entry, root: StoredChain) -> bool:
+        return entry.type == BrefType.INDIRECT or (self._steps.copies(entry.key) and entry.key != root.bref.key)
 
     async def _resume(self) -> None:
         """Resume from the last pass or checkpoint. Runs at the target.
@@ -278,7 +279,7 @@ class Resync:
                 raise Interrupted(f"node {self.target} holds part of an abandoned write")
             root.volume.is_copied_to = True
         if self._sources is not None and (above := deref(root.volume.super_root)).data is not None:
-            self._sources.has_snapshots |= any(_may_be_a_snapshot(entry, root) for entry in above.table())
+            self._sources.has_snapshots |= any(self._may_be_a_snapshot(entry, root) for entry in above.table())
         if root.bref.mirror_tid & SOFT_WRITE:
             await keep_released_writes(root.volume)
         await checkpoint.take_up(root)

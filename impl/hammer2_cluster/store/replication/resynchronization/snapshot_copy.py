@@ -16,7 +16,7 @@ from hammer2_cluster.store.files.directory import DamagedError
 from hammer2_cluster.store.files.replicas import Copies, Replicas, identity, leading
 from hammer2_cluster.store.replication.disks import tree_diff
 from hammer2_cluster.store.replication.resynchronization.sameness import Names, place_of_data
-from hammer2_cluster.store.tree.blockref import NO_CHECK, Entry, pack
+from hammer2_cluster.store.tree.blockref import Entry, pack
 from hammer2_cluster.store.tree.check_codes import check_code
 from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.inode_data import TABLE_AT, FileId, is_direct
@@ -44,6 +44,8 @@ class SnapshotCopy:
         """Intact elements on the target, by name."""
         self._data: Final[dict[Hashable, Entry]] = {}
         """The data blocks among them by their identity alone. Renames by releases up to 0.5.0 changed a file's id."""
+        self._tables: Final[dict[tuple[Entry, bytes], Entry]] = {}
+        """The indirect blocks among them, by their entry without its address, and their content."""
         self._in_snapshot: Final[set[int]] = set()
         """The offsets of the blocks that the snapshot being staged has been given. Equal elements get one each."""
         self._intact: Final[dict[int, bool]] = {}
@@ -72,7 +74,13 @@ class SnapshotCopy:
                 self._shared.setdefault(name, []).append(entry)
                 if entry.type == BrefType.DATA:
                     self._data.setdefault(identity(entry), entry)
+                elif entry.type == BrefType.INDIRECT and self._may_share_table(entry):
+                    self._tables[entry._replace(data_off=0), bytes(data)] = entry
         return self._intact[entry.data_off]
+
+    def _may_share_table(self, entry: Entry) -> bool:
+        """A table that no block refers to yet belongs to this pass, whose last flush may replace and free it."""
+        return self._content is Content.ANY_TREE and self._volume.freemap.count(entry.data_off) > 0
 
     async def stage(self, root: Copies, pfs_type: int | None = None) -> None:
         """Write the blocks of a snapshot that the target lacks. Raises DamagedError if its directory is lost.
@@ -153,8 +161,8 @@ class SnapshotCopy:
         methods = entries[0].methods
         key = entries[0].key >> bits << bits
         tid = max(entry.mirror_tid for entry in entries)
-        entry = Entry(BrefType.INDIRECT, methods, 0, bits, 0, 0, key, tid, 0, 0, NO_CHECK)
-        return await self._write(content, entry._replace(check=check_code(methods, content)), content)
+        entry = Entry(BrefType.INDIRECT, methods, 0, bits, 0, 0, key, tid, 0, 0, check_code(methods, content))
+        return self._tables.get((entry, content)) or await self._write(content, entry, content)
 
     async def _write(self, name: Hashable, entry: Entry, content: bytes) -> Entry:
         """Stage a block, unless this pass or an interrupted one has."""
@@ -184,8 +192,7 @@ class SnapshotCopy:
                 chain = await tree_diff.new_element(item, None, bref, root.length)
                 deref(chain.data)[:] = content
                 chain.bref.mirror_tid = root.mirror_tid
-                chain.bref.methods = root.methods
-                chain.bref.flags = root.flags
+                tree_diff.take_attributes(chain, root)
                 volume.unlock(chain)
 
     def _count_references(self) -> None:

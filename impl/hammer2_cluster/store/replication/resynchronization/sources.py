@@ -15,10 +15,12 @@ from hammer2_cluster.store.replication.disks.tree_diff import Path
 from hammer2_cluster.store.replication.failure.failures import Cause
 from hammer2_cluster.store.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
 from hammer2_cluster.store.tree.blockref import Entry
+from hammer2_cluster.store.tree.content import Content
 from hammer2_cluster.store.tree.lineage import committed_tid
 from hammer2_cluster.store.tree.volume import Volume
 from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
 from hammer2_spec.store.protocol.state import majority
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
 Result = TypeVar("Result")
 
@@ -86,7 +88,10 @@ class Sources:
             elif node not in self._volumes and self._steps.failures.is_mounted(node):
                 await self._at_source(node, partial(self._pin_settled, node))
         self.are_all = True
-        return await self.replicas().roots({node: disk.super_root for node, disk in self._disks.items()})
+        super_roots = {node: disk.super_root for node, disk in self._disks.items()}
+        first = DIRHASH_VISIBLE if self._steps.chains.content is Content.FILES else 0
+        roots = await self.replicas().roots(super_roots, first)
+        return {key: copies for key, copies in roots.items() if self._steps.copies(key)}
 
     async def add_unwritable(self) -> None:
         """Add the nodes whose writes fail. Such a node may have the only good copy of a block."""

@@ -240,7 +240,7 @@ class Session:
             if isinstance(error, UnavailableError) and writer.is_superseded():
                 writer.abandon()
                 raise QuorumLostError("another session has begun") from error
-            if kind is WriteKind.CHANGE and await writer.majority_digest() == NOTHING:
+            if kind is WriteKind.CHANGE and await writer.has_changed_nothing():
                 await self._commit(NOTHING)  # an empty write keeps the session open
             else:
                 writer.abandon()

@@ -120,20 +120,27 @@ class Writer:
 
     async def majority_digest(self) -> bytes | None:
         """Return the journal digest that a majority of the masters shares, or None."""
+        return await self._majority_of(self._journal.final_digest)
+
+    async def has_changed_nothing(self) -> bool:
+        """Return whether a majority of the masters is unchanged."""
+        return await self._majority_of(self._journal.digest) == NOTHING
+
+    async def _majority_of(self, digest_of: Callable[[int], bytes]) -> bytes | None:
         context = self._context
         votes: Counter[bytes] = Counter()
         needed = majority(context.control.setup)
 
+        async def digest_at(node: int) -> bytes:
+            return digest_of(node)
+
         def is_decided(_answered: Collection[int]) -> bool:
             return max(votes.values(), default=0) >= needed
 
-        async for node, digest in context.on.ask(context.root, self._digest_at, until=is_decided):
+        async for node, digest in context.on.ask(context.root, digest_at, until=is_decided):
             if node < context.control.setup.masters and digest != SPOILED:
                 votes[digest] += 1
         return next((digest for digest, count in votes.items() if count >= needed), None)
-
-    async def _digest_at(self, node: int) -> bytes:
-        return self._journal.digest(node)
 
     async def deliver(self, decided: bytes | None, until: Callable[[Collection[int]], bool]) -> None:
         """Deliver and flush on the nodes with the decided digest, and wait until enough have answered."""
@@ -150,7 +157,7 @@ class Writer:
         context = self._context
         if not self._takes_part(node):
             return
-        if decided is None or self._journal.digest(node) != decided:
+        if decided is None or self._journal.final_digest(node) != decided:
             context.failures.write_failed(context.number, node)
         elif context.control.attempt(Action.DELIVER, context.number, node, when=lambda: context.client.epoch == epoch):
             await flushing.write_version(context, node, tid, sent_to)

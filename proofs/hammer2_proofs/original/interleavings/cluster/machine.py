@@ -5,7 +5,7 @@ from typing import Final
 
 from hypothesis.stateful import initialize
 
-from hammer2_cluster.reference import ReferenceCluster
+from hammer2_cluster.reference.inspection import StrictCluster
 from hammer2_proofs.original.interleavings import coverage, invariants
 from hammer2_proofs.original.interleavings.bounds import CACHE, LINKS, Bounds, check_bounds
 from hammer2_proofs.original.interleavings.cluster._released import ReleasedMachine
@@ -37,7 +37,7 @@ class InterleavingMachine(ReleasedMachine):
         """Create the cluster."""
         check_bounds(bounds)
         new_cluster = partial(
-            ReferenceCluster,
+            StrictCluster,
             bounds.masters,
             slaves=bounds.slaves,
             soft_masters=bounds.soft_masters,

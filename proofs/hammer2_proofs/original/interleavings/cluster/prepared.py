@@ -6,7 +6,9 @@ from typing import Final, NamedTuple
 from hammer2_proofs.original.interleavings.bounds import WITH_CUTS, Bounds
 from hammer2_proofs.original.interleavings.cluster.classes.moves import is_basic
 from hammer2_proofs.original.interleavings.cluster.exhaustive import Ended, take_sequences
+from hammer2_proofs.original.interleavings.cluster.machine import InterleavingMachine
 from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
+from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.rules import FAULTS, WRITES
 from hammer2_proofs.original.interleavings.subject import Step
 
@@ -22,10 +24,23 @@ class Prepared(NamedTuple):
 
     def search(self, depth: int) -> Ended:
         """Take every sequence from here with at most one more write and one more fault, and heal after each."""
+        bounds = self._bounds_with(more_faults=1)
+        return take_sequences(bounds, "repaired-2", depth, self.steps, recovers=True, is_covered=self._is_covered)
+
+    def restart_without(self, master: int) -> Failure | None:
+        """Restart while a master is down, read and write without it if the others can, and heal."""
+        machine = InterleavingMachine()
+        machine.start(self._bounds_with(more_faults=2))
+        read = _client("lock", shared=True) + _client("unlock")
+        resyncs = _nodes("resync", *range(self.bounds.masters))
+        steps = (*_nodes("fail", master), Step.of("restart"), *read, *resyncs, *_WRITE, *_client("unlock"))
+        result = machine.replay(steps, prepared=self.steps)
+        return result if isinstance(result, Failure) else None
+
+    def _bounds_with(self, more_faults: int) -> Bounds:
         writes = sum(step.rule in WRITES for step in self.steps)
         faults = sum(step.rule in FAULTS for step in self.steps)
-        bounds = self.bounds._replace(writes=writes + 1, faults=faults + 1)
-        return take_sequences(bounds, "repaired-2", depth, self.steps, recovers=True, is_covered=self._is_covered)
+        return self.bounds._replace(writes=writes + 1, faults=faults + more_faults)
 
     def _is_covered(self, sequence: Sequence[Step]) -> bool:
         """Return whether the search of the classes of states, with one client, has these steps from such a state."""

@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.reference import FILE_NAME, MAX_DATA_BYTES, LockedDirectory, LockedFile, ReferenceCluster, SoftLock
 from hammer2_cluster.reference.disk import Image
-from hammer2_cluster.reference.inspection import ClusterOnImages, disks_of
+from hammer2_cluster.reference.inspection import ClusterOnImages, StrictCluster, disks_of
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import heal
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_spec.vocabulary import SET_COUNT
@@ -71,7 +71,7 @@ def cluster_of(links: bool, size: str = "small", /, clients: int = 2, **nodes: i
 
 @cache
 def _images(size: str, /, **nodes: Any) -> list[Image]:  # noqa: ANN401 - passed on unchanged
-    with ReferenceCluster(**nodes) as cluster:
+    with StrictCluster(**nodes) as cluster:
         with cluster.lock_directory() as directory:
             directory.delete(FILE_NAME)
             for name, data in SIZES[size].items():

@@ -90,16 +90,10 @@ def _changes_in_place(draft: Draft, path: Path) -> Iterator[Change]:
         yield Change("resize", path, 11 if len(element.data) == INODE_BYTES else 10)
     if element.has_table and not element.flags:
         yield Change("retype", path)
-    if element.kind is Kind.SMALL or (element.kind is Kind.FILE and _has_been_empty(draft, path)):
+    if element.kind is Kind.SMALL or (element.kind is Kind.FILE and not element.below):
         yield Change("convert", path)
     if element.kind is Kind.DIRECTORY and (path in draft.committed or not element.below):
         yield from (Change("snapshot", path, label) for label in LABELS)
-
-
-def _has_been_empty(draft: Draft, path: Path) -> bool:
-    """An emptied table may keep an indirect block until the commit, and cannot give way to embedded data then."""
-    element = draft.trees.at(path)
-    return not element.below and element is draft.committed.get(path)
 
 
 def _representatives(table: Element, path: Path = ()) -> Iterator[tuple[Path, Element]]:

@@ -10,9 +10,10 @@ from itertools import count
 from random import Random
 from typing import Final, NamedTuple
 
-from hammer2_cluster.reference import FILE_NAME, NodeState, Phase, ReferenceCluster, UnknownOutcomeError
+from hammer2_cluster.reference import FILE_NAME, Lock, NodeState, Phase, ReferenceCluster, UnknownOutcomeError
 from hammer2_cluster.reference.disk import Image
-from hammer2_cluster.reference.inspection import ClusterOnImages, disks_of, miscounts_of, trees_of
+from hammer2_cluster.reference.inspection import ClusterOnImages, StrictCluster, disks_of, miscounts_of, trees_of
+from hammer2_proofs.original.interleavings.cluster.interface.outcomes import expect
 from hammer2_proofs.original.interleavings.cluster.trees.calls import EQUALS_THE_MODEL, make
 from hammer2_proofs.original.interleavings.cluster.trees.choices import LABELS, SMALL_TREES, SPECIAL_KEYS, changes_of
 from hammer2_proofs.original.interleavings.cluster.trees.model import (
@@ -32,7 +33,7 @@ ABSENT: Final = 0
 """It becomes the focus after its resync."""
 OTHERS: Final = (1, 2)
 MASTERS: Final = (ABSENT, *OTHERS)
-_SERIALS_OF_A_START: Final = 100
+SERIALS_OF_A_START: Final = 100
 
 Commit = Sequence[Change]
 
@@ -82,7 +83,7 @@ class Case(NamedTuple):
         """Raise AssertionError if the cluster differs from the model."""
         images, trees = _built(self.start)
         with ClusterOnImages(images, masters=len(MASTERS), clients=1, links=self.links) as cluster:
-            run = _Run(cluster, trees, count(_SERIALS_OF_A_START))
+            run = Run(cluster, trees, count(SERIALS_OF_A_START))
             for changes in self.before:
                 run.commit(changes, MASTERS)
             for changes in self.lost:
@@ -103,7 +104,7 @@ class Case(NamedTuple):
         return failure_of(self.run, f"from {__name__} import Case\n{self!r}.run()")
 
 
-class _Run:
+class Run:
     """A cluster, and the model of its last commit."""
 
     def __init__(self, cluster: ReferenceCluster, trees: Element, serials: Iterator[int]) -> None:
@@ -116,6 +117,16 @@ class _Run:
         self.trees = self._lock_and_make(changes)
         self._cluster.locks[0].unlock()
         self._require(self.trees, nodes, "a commit")
+
+    def commit_beside_a_reader(self, changes: Commit) -> None:
+        """Commit changes while a read-only lock on the file makes the first master late."""
+        with self._cluster.lock_read_only(client=1):
+            lock = self._cluster.lock_directory()
+            lock.read(FILE_NAME)
+            expect(self._cluster.late_nodes, [ABSENT])
+            self.trees = self._make(lock, changes)
+            lock.unlock()
+            self._require(self.trees, OTHERS, "a commit")
 
     def lose(self, changes: Commit) -> None:
         """Store changes only on the absent master, which then crashes."""
@@ -144,7 +155,9 @@ class _Run:
                 raise violation("each_block_counts_its_references", f"node {node}, {miscount}")
 
     def _lock_and_make(self, changes: Commit) -> Element:
-        lock = self._cluster.lock_directory()
+        return self._make(self._cluster.lock_directory(), changes)
+
+    def _make(self, lock: Lock, changes: Commit) -> Element:
         draft = Draft.of(self.trees)
         for change in changes:
             draft = make(lock, draft, Change(*change), self._serials)
@@ -159,10 +172,10 @@ class _Run:
 @cache
 def _built(start: str) -> tuple[list[Image], Element]:
     """Return the disks with a first tree, and its model."""
-    with ReferenceCluster(len(MASTERS), clients=1) as cluster:
+    with StrictCluster(len(MASTERS), clients=1) as cluster:
         with cluster.lock_directory() as directory:
             directory.delete(FILE_NAME)
-        run = _Run(cluster, first_version(len(MASTERS)), count())
+        run = Run(cluster, first_version(len(MASTERS)), count())
         for change in STARTS[start].changes:
             run.commit([change], MASTERS)
         return [disk.durable for disk in disks_of(cluster)], run.trees

@@ -6,6 +6,7 @@ from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Out
 from hammer2_proofs.original.interleavings.cluster.interface.statements import (
     calls,
     edits,
+    empty,
     locks,
     nodes,
     read_only,
@@ -16,5 +17,5 @@ from hammer2_proofs.original.interleavings.cluster.interface.statements import (
 
 def documented_outcomes(*, deep: bool) -> Iterator[Outcome]:
     """Yield the runs of all statements."""
-    for topic in (locks, read_only, soft, nodes, calls, edits, trees):
+    for topic in (locks, read_only, soft, nodes, calls, edits, trees, empty):
         yield from topic.statement.outcomes(deep=deep)

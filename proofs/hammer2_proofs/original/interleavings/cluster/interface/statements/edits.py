@@ -8,10 +8,19 @@ from icontract import ViolationError
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Iocb
-from hammer2_cluster.reference import FILE_NAME, Lock, LockedDirectory, UnknownOutcomeError, WouldBlockError
+from hammer2_cluster.reference import (
+    FILE_NAME,
+    Lock,
+    LockedDirectory,
+    NodeState,
+    ReferenceCluster,
+    UnknownOutcomeError,
+    WouldBlockError,
+)
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.store.tree.inode_data import OP_FLAGS_AT, TABLE_AT
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
+    FILE,
     FREE_KEY,
     TEXT,
     TIME_AT,
@@ -30,6 +39,7 @@ from hammer2_proofs.original.interleavings.cluster.interface.kinds import (
     cluster_of,
     modify,
     read,
+    write,
 )
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import (
     Statements,
@@ -43,7 +53,7 @@ from hammer2_spec.vocabulary import OpFlag, PfsType
 statement: Final = Statements()
 _Calls = Callable[[LockedDirectory, op.Cluster], object]
 """Calls under a lock on the directory, which get the file."""
-_ROOT_FIELDS: Final = {"flags": OP_FLAGS_AT, "pfs_nmasters": 0x86, "pfs_type": 0x87, "pfs_fsid": 0xA0, "name": 0x100}
+_ROOT_FIELDS: Final = {"flags": OP_FLAGS_AT, "pfs_nmasters": 0x86, "pfs_type": 0x87, "pfs_clid": 0x90, "name": 0x100}
 
 
 def _without_modify(lock: Lock, file: op.Cluster) -> None:
@@ -72,7 +82,18 @@ def _of_outdated_data(lock: Lock, file: op.Cluster) -> None:
 def _before_a_snapshot(lock: Lock, _file: op.Cluster) -> None:
     writable(lock, lock.cluster)[TIME_AT] = 1
     lock.call(op.snapshot, lock.cluster, "flushed")
-    lock.call(op.modsync, lock.cluster)
+
+
+def _taken_back_after_a_copy(lock: LockedDirectory, file: op.Cluster) -> None:
+    writable(lock, file)[TEXT] = NEW
+    lock.rename(FILE_NAME, b"other")
+    writable(lock, file)[TEXT] = OLD
+
+
+def _of_every_blockref(field: str, value: int, lock: Lock, file: op.Cluster) -> None:
+    edit(lock, file, TABLE_AT, NEW)
+    for _, chain in file.members():
+        setattr(chain.bref, field, value)
 
 
 def _of_the_length_of_a_source(lock: Lock, _file: op.Cluster) -> None:
@@ -105,6 +126,10 @@ _MISTAKES: Final[Mapping[str, tuple[_Calls, str]]] = {
     "length": (lambda lock, file: writable(lock, file).pop(), "length"),
     "length of a source": (_of_the_length_of_a_source, "length"),
     "blockref": (_of_the_blockref, "blockref"),
+    "every key": (partial(_of_every_blockref, "key", FREE_KEY), "blockref"),
+    "too large a method": (partial(_of_every_blockref, "methods", 256), "blockref"),
+    "taken back": (_taken_back_after_a_copy, "call modsync"),
+    "pfs_fsid": (partial(_of_the_root, 0xA0), "does not copy"),
     "table": (partial(_of_the_root, TABLE_AT), "block table"),
     "changed table": (_over_a_changed_table, "has changes"),
     "second table": (lambda lock, file: edit(lock, _over_a_changed_table(lock, file), OP_FLAGS_AT, b"\0"), "is held"),
@@ -177,9 +202,43 @@ def _assigned(lock: Lock, file: op.Cluster) -> None:
         lock.call(op.modsync, file)
 
 
+def _between_resizes(lock: Lock, file: op.Cluster) -> None:
+    for data, radix in ((b"one", 11), (NEW, 12)):
+        writable(lock, file)[TEXT] = data
+        lock.call(op.resize, None, lock.cluster, file, radix, 0)
+    lock.call(op.modsync, file)
+
+
+def _across_a_snapshot(lock: Lock, file: op.Cluster) -> None:
+    _without_modsync(lock, file)
+    expect(lock.call(op.snapshot, lock.cluster, "kept"), 0)
+    lock.call(op.modsync, file)
+
+
+def _with_scratch_space(lock: LockedDirectory, file: op.Cluster) -> None:
+    data = lock.call(op.rdata, file).data
+    lock.call(op.unlock, file)
+    data[:] = NEW
+    modify(lock, data)
+
+
+def _after_a_permanent_deletion(lock: LockedDirectory, file: op.Cluster) -> None:
+    lock.call(op.delete, lock.cluster, file, op.Delete.PERMANENT)
+    edit(lock, file, TABLE_AT, b"one")
+    lock.create(FILE_NAME, NEW)
+
+
+_OF_EACH_MEMBER: Final[Mapping[str, _Calls]] = {
+    "every member": _of_every_member,
+    "every blockref": partial(_of_every_blockref, "methods", 0),
+}
+"""These cannot reach a late node."""
 _ORDERS: Final[Mapping[str, _Calls]] = {
     "calls between": _with_calls_between,
-    "every member": _of_every_member,
+    "between resizes": _between_resizes,
+    "across a snapshot": _across_a_snapshot,
+    "scratch space": _with_scratch_space,
+    "after a permanent deletion": _after_a_permanent_deletion,
     "overwritten and reverted": _overwritten_and_reverted,
     "across a change of the table": _across_a_change_of_the_table,
     "deleted": _deleted,
@@ -188,14 +247,53 @@ _ORDERS: Final[Mapping[str, _Calls]] = {
 }
 
 
-@statement(order=_ORDERS, links=[False, True])
+@statement(order=[*_ORDERS, *_OF_EACH_MEMBER], links=[False, True])
 def the_order_of_the_calls_is_free(order: str, links: bool) -> None:
     """Only the result counts."""
     with cluster_of(links, clients=1, masters=2) as cluster:
         with cluster.lock_directory() as directory:
-            _ORDERS[order](directory, file_in(directory))
+            {**_ORDERS, **_OF_EACH_MEMBER}[order](directory, file_in(directory))
         expect_health(cluster)
         expect(cluster.entries(0), {FILE_NAME: NEW})
+
+
+@statement(order=_ORDERS, holds=["a lock", "a reference"])
+def a_reader_does_not_affect_an_edit(order: str, holds: str, links: bool) -> None:
+    """Its lock on the file makes a node late. Its reference shows it the writer's memory, until before the commit."""
+    with cluster_of(links, masters=3) as cluster:
+        with cluster.lock_directory() as directory:
+            directory.create(b"other")
+        reader = cluster.lock_read_only(1, name=FILE_NAME if holds == "a lock" else b"other")
+        if holds == "a reference":
+            root = reader.call(op.parent, reader.cluster)
+            shown, _ = reader.call(op.lookup, root, 0, FILE, FILE, op.Lookup.NOLOCK | op.Lookup.SHARED)
+            reader.call(op.unlock, root)
+        with cluster.lock_directory() as directory:
+            file = file_in(directory)
+            if holds == "a reference":
+                reader.call(op.ref, shown)
+            _ORDERS[order](directory, file)
+            if holds == "a reference":
+                reader.unlock()
+        if holds == "a lock":
+            expect((reader.data, cluster.late_nodes), (OLD, [0]))
+            reader.unlock()
+        expect_health(cluster)
+        expect(cluster.nodes[0].data, NEW)
+
+
+@statement(last=[OLD, NEW])
+def the_last_edit_counts_on_any_focus(last: bytes, links: bool) -> None:
+    """Two clusters of the file have different foci, because a node was late for the first."""
+    with cluster_of(links, masters=3) as cluster:
+        reader = cluster.lock_read_only(1)
+        with cluster.lock_directory() as directory:
+            first = file_in(directory)
+            writable(directory, first)[TEXT] = b"one"
+            reader.unlock()
+            edit(directory, file_in(directory), TABLE_AT, last)
+        expect_health(cluster)
+        expect(cluster.nodes[0].data, last)
 
 
 @statement(then=["modsync", "a vote", "another write", "another crash"], is_edited_first=[False, True])
@@ -240,18 +338,17 @@ def an_edit_does_not_stay_with_other_readers(is_a_writer: bool, reader: str, lin
 
 @statement(is_synced=[False, True])
 def a_late_node_gets_an_edit_only_by_modsync(is_synced: bool, links: bool) -> None:
-    """An edit of each member that has answered is not enough."""
-    with cluster_of(links, masters=3) as cluster:
-        with (
-            cluster.lock_read_only(1),
-            raising(None if is_synced else ViolationError, "node 0"),
-            cluster.lock() as file,
-        ):
+    """After an edit of each member that has answered, the commit leaves it out. A strict cluster would object."""
+    with ReferenceCluster(links=links) as cluster:
+        write(cluster, OLD)
+        with cluster.lock_read_only(1), cluster.lock() as file:
             _of_every_member(file, file.cluster)
             if is_synced:
                 file.call(op.modsync, file.cluster)
+        late = cluster.nodes[0]
+        expect((late.state, late.data), (NodeState.IN_SYNC, NEW) if is_synced else (NodeState.OUT_OF_SYNC, OLD))
         heal(cluster)
-        expect(cluster.nodes[0].data, NEW if is_synced else OLD)
+        expect(cluster.nodes[0].data, NEW)
 
 
 @statement()

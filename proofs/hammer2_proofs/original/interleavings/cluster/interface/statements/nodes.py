@@ -18,7 +18,7 @@ from hammer2_cluster.reference import (
 )
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.cluster import MAX_MESSAGES
-from hammer2_cluster.reference.inspection import disks_of, engine_of
+from hammer2_cluster.reference.inspection import StrictCluster, disks_of, engine_of
 from hammer2_cluster.runners.node import QUEUE_LIMIT
 from hammer2_cluster.store.tree.inode_data import REGULAR_FILE
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
@@ -57,7 +57,7 @@ _LARGEST_BLOCK: Final = 1 << 16
 @statement()
 def a_new_cluster_has_its_nodes_in_order(links: bool) -> None:
     """It has the most nodes and clients, and takes the longest name and data."""
-    with ReferenceCluster(4, slaves=1, soft_masters=1, soft_slaves=1, caches=1, links=links, clients=4) as cluster:
+    with StrictCluster(4, slaves=1, soft_masters=1, soft_slaves=1, caches=1, links=links, clients=4) as cluster:
         others = [PfsType.SLAVE, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.CACHE]
         expect([node.type for node in cluster.nodes], [PfsType.MASTER] * 4 + others)
         name, data = b"n" * 255, b"d" * MAX_DATA_BYTES
@@ -73,7 +73,7 @@ def a_new_cluster_has_its_nodes_in_order(links: bool) -> None:
 @statement(semantics=["original", "repaired-2,-rechecked_write"])
 def only_the_original_writes_to_a_slave(semantics: str, links: bool) -> None:
     """With the repairs, it waits for its resync."""
-    with ReferenceCluster(1, slaves=1, links=links, semantics=semantics) as cluster:
+    with StrictCluster(1, slaves=1, links=links, semantics=semantics) as cluster:
         write(cluster)
         expect([node.data for node in cluster.nodes], [NEW, NEW if semantics == "original" else b""])
 
@@ -106,7 +106,7 @@ def a_planned_failure_waits_for_its_moment(event: str) -> None:
 @statement(phase=["write", "blocks", "header", "confirmation", "reply"])
 def a_crash_without_a_seed_loses_all_unsynced_writes(phase: str) -> None:
     """The only master fails inside a commit. A restart then needs a node."""
-    with ReferenceCluster(1) as cluster:
+    with StrictCluster(1) as cluster:
         cluster.fail(0, during=phase)
         with raising(UnknownOutcomeError):
             write(cluster)

@@ -215,3 +215,18 @@ def a_second_slave_takes_the_place_of_the_first(message: int | None) -> None:
         with cluster.lock_read_only(1) as lock:
             expect((lock.retained, lock.data), (2, OLD))
         heal(cluster)
+
+
+@statement()
+def a_retained_master_lets_one_write_pass(links: bool) -> None:
+    """The next one waits until that master has taken it."""
+    with cluster_of(links, masters=3) as cluster:
+        with cluster.lock_read_only(1) as reader:
+            write(cluster, b"first")
+            with raising(WouldBlockError):
+                write(cluster)
+            second = cluster.lock(queue=True)
+            expect(reader.data, OLD)
+        with second:
+            second.modify(NEW)
+        expect([node.data for node in cluster.nodes], [NEW] * 3)

@@ -123,3 +123,15 @@ def a_merge_completes_a_half_copy(event: str, links: bool) -> None:
             _write_softly(cluster, NEW)
         expect((cluster.merge(SOFT_MEMBER), cluster.entries(0)), ([], {FILE_NAME: NEW, b"other": b""}))
         expect_health(cluster)
+
+
+@statement(phase=["read", "write", "header", "reply"])
+def a_planned_crash_ends_a_soft_lock(phase: str) -> None:
+    """It strikes in a resync beside the lock."""
+    with cluster_of(False, masters=1, soft_masters=1) as cluster:
+        write(cluster)
+        with raising(StoreError, "has failed"), cluster.lock(1, shared=True, soft=SOFT_MEMBER):
+            cluster.fail(SOFT_MEMBER, during=phase)
+            cluster.resync(SOFT_MEMBER)
+            expect(cluster.soft_locks, [])
+        heal(cluster)

@@ -72,6 +72,13 @@ def _destroyed(lock: Lock) -> op.Cluster:
     return _deleted(lock, _directory(lock), op.Delete.PERMANENT)
 
 
+def _destroyed_unread(lock: Lock) -> op.Cluster:
+    file: op.Cluster
+    parent, file = find(lock, lock.cluster, FILE, op.Lookup.NODATA)
+    expect(lock.call(op.delete, parent, file, op.Delete.PERMANENT), 0)
+    return file
+
+
 def _creation(parent: op.Cluster, key: int, keybits: int = 0) -> tuple[Any, ...]:
     return op.create, parent.pmp, parent, None, key, keybits, op.BrefType.DATA, op.INODE_BYTES, 0
 
@@ -89,7 +96,7 @@ _WRONG_TARGETS: Final[Mapping[str, _Call]] = {
     "already deleted": lambda lock: (op.delete, lock.cluster, _deleted(lock, file_in(lock)), 0),
     "before delete": lambda lock: (op.delete, _directory(lock), file_in(lock), 0),
     "before resize": lambda lock: (op.resize, None, _directory(lock), file_in(lock), 11, 0),
-    "deleted permanently": lambda lock: (op.modify, _destroyed(lock), 0),
+    "deleted permanently": lambda lock: (op.modify, _destroyed_unread(lock), 0),
     "table with entries": lambda lock: (op.resize, None, lock.cluster, _block_table(lock), 10, 0),
     "take the super-root": lambda lock: (op.setmethod_check, super_root(lock), 0),
 }
@@ -100,7 +107,7 @@ _WRONG_PLACES: Final[Mapping[str, _Call]] = {
         lock.cluster, lock.call(op.bref, make_block(lock, lock.cluster, 0)).key + 1
     ),
     "before rename": lambda lock: (op.rename, lock.cluster, _deleted(lock, _directory(lock)), 0, (FILE, 0)),
-    "reserved": lambda lock: _creation(super_root(lock), (1 << 63) - 1),
+    "reserved": lambda lock: _creation(super_root(lock), 0, 63),
     "cparent is deleted": lambda lock: _creation(_destroyed(lock), 0),
     "cannot attach": lambda lock: (op.rename, lock.cluster, _destroyed(lock), 0, None),
     "other keys": lambda lock: (op.rename, lock.cluster, _deleted(lock, _block_table(lock)), 0, (0, 0)),
@@ -215,6 +222,43 @@ def a_search_of_the_super_root_needs_every_node(obstacle: str, links: bool) -> N
                 root = directory.call(op.lookup_init, directory.cluster, op.Lookup.SHARED)
                 find(directory, directory.call(op.parent, root), op.KEY_MAX)
         heal(cluster)
+
+
+@statement(ending=["unlock", "rollback"], waiting=["its resync", "the resync of a slave", "a writer"])
+def a_late_snapshot_leaves_no_deadlock(ending: str, waiting: str, links: bool) -> None:
+    """The late node has the root locked twice when it gets to the super-root, which others lock first."""
+    with cluster_of(links, clients=3, masters=3, slaves=1) as cluster:
+        write(cluster)  # the reader then retains a master
+        with cluster.lock_read_only(1):
+            directory = cluster.lock_directory()
+            file_in(directory)
+            expect(directory.call(op.snapshot, directory.cluster, "late"), 0)
+            getattr(directory, ending)()
+            if waiting == "a writer":
+                cluster.lock(2, queue=True)
+            else:
+                cluster.resync(0 if waiting == "its resync" else 3)
+        for lock in cluster.locks:
+            lock.unlock()
+        heal(cluster)
+        expect(list(cluster.snapshots(0)), [b"late"] if ending == "unlock" else [])
+        write(cluster)
+
+
+@statement(into=["the root", "a snapshot"])
+def a_moved_element_belongs_to_its_new_tree(into: str, links: bool) -> None:
+    """``resize`` asserts that."""
+    with cluster_of(links, clients=1, masters=2) as cluster:
+        with cluster.lock_directory() as directory:
+            directory.call(op.snapshot, directory.cluster, "kept")
+        with cluster.lock_directory() as directory:
+            _, kept = find(directory, super_root(directory), op.dirhash(b"kept"))
+            old, new = (kept, directory.cluster) if into == "the root" else (directory.cluster, kept)
+            file = _deleted(directory, find(directory, old, FILE)[1])
+            parent, _ = find(directory, new, FREE_KEY)
+            expect(directory.call(op.rename, parent, file, 0, (FREE_KEY, 0)), 0)
+            expect(directory.call(op.resize, None, parent, file, 11, 0), 0)
+        expect_health(cluster)
 
 
 @statement()
