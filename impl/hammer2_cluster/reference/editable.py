@@ -14,7 +14,7 @@ from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, KEY_MAX, BrefTy
 _BYTE_MAX: Final = 255
 _ATTRIBUTES: Final = {"methods": _BYTE_MAX, "copyid": _BYTE_MAX, "vradix": _BYTE_MAX, "modify_tid": KEY_MAX}
 """Fields of a blockref, with their largest values."""
-_ATTRIBUTES_BELOW_A_ROOT: Final = {"flags": _BYTE_MAX, "mirror_tid": KEY_MAX}
+_EXCEPT_OF_THE_ROOT: Final = {"flags": _BYTE_MAX, "mirror_tid": KEY_MAX}
 _PLACE: Final = {"key": KEY_MAX, "keybits": KEY_SPACE_BITS}
 
 
@@ -67,8 +67,8 @@ def may_edit_blockref(chain: StoredChain, edited: Mapping[str, Any]) -> bool:
     largest: dict[str, int] = {}
     if chain.flags & ChainFlag.MODIFIED:
         largest |= _ATTRIBUTES
-        if len(chain.path()) > 1:
-            largest |= _ATTRIBUTES_BELOW_A_ROOT
+        if not chain.is_boundary():
+            largest |= _EXCEPT_OF_THE_ROOT
     if chain.flags & ChainFlag.DELETED:
         largest |= _PLACE
     for name, value in edited.items():

@@ -74,7 +74,9 @@ class ContentJournal(Journal):
         bref = chain.bref
         element = Element.of(bref, bytes(content_of(self._disks, chain)), is_live_root=chain.is_boundary())
         attributes = bref.type, bref.keybits, bref.flags, bref.methods, bref.copyid, bref.vradix
-        fields = [int(field) for field in (*attributes, bref.mirror_tid, bref.modify_tid, *chain.path())]
+        fields = [
+            int(field) for field in (*attributes, bref.mirror_tid, chain.stamp or 0, bref.modify_tid, *chain.path())
+        ]
         return blake2b(repr(fields).encode() + deref(element.content)).digest()
 
 

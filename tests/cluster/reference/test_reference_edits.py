@@ -1,6 +1,8 @@
 """An edit is committed on a quorum, or the caller gets an error, and the cluster then serves as before."""
 
 from contextlib import suppress
+from cProfile import Profile
+from pstats import Stats
 from random import Random
 
 import pytest
@@ -324,3 +326,27 @@ def test_random_calls_commit_every_edit_or_none(runs):
         assert stored == {written if is_committed else b"old"}, seed
         outcomes.add(is_committed)
     assert outcomes == {False, True}
+
+
+def calls_made_by(work):
+    with Profile() as profile:
+        work()
+    return Stats(profile).total_calls
+
+
+@pytest.mark.parametrize("change", ["none", "edit", "resize"])
+def test_a_call_costs_no_more_late_in_a_long_lock(cluster, change):
+    def rounds():
+        for number in range(12):
+            parent, file = find(directory, directory.cluster, FILE)
+            if change == "edit":
+                edit(directory, file, 512, bytes([number]))
+            elif change == "resize":
+                directory.call(op.resize, None, parent, file, 10 + number % 2, 0)
+            directory.call(op.unlock, file)
+            directory.call(op.lookup_done, parent)
+
+    with cluster.lock_directory() as directory:
+        first = calls_made_by(rounds)
+        rounds()
+        assert calls_made_by(rounds) < 1.03 * first

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.lateness.comparison import SequentialRuns
+from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGRAMS
 from hammer2_proofs.original.operations.lateness.schedules import Plan, PlannedSchedule, Size, run_once, search
 from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
 from hammer2_proofs.original.operations.misuses import MISUSES, Misused
@@ -80,7 +81,7 @@ class LateCase(NamedTuple):
     def wrong_in(self) -> str | None:
         """Return the operation after which a rule is violated, if any."""
         try:
-            sequential = SequentialRuns(PROGRAMS[self.program], self.size.world, REPAIRED_3)
+            sequential = SequentialRuns(LATE_PROGRAMS[self.program], self.size.world, self.size.semantics)
         except Violation as violation:
             return violation.operation
         found, _ = run_once(sequential, PlannedSchedule(self.size, self.plan, set()))
@@ -91,7 +92,7 @@ def covering_late_runs(sizes: Sequence[Size]) -> list[LateCase]:
     """Select the runs with late nodes to keep, in a subprocess."""
 
     def work() -> list[LateCase]:
-        results = ((size, result) for size in sizes for result in search(size, PROGRAMS))
+        results = ((size, result) for size in sizes for result in search(size, LATE_PROGRAMS))
         kept = _first_of_each_coverage(results, group_of=itemgetter(0))
         return [LateCase(size, result.program, result.plan) for size, result in kept if result.plan is not None]
 

@@ -7,9 +7,9 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import extras, hypotheses
 from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE
 from hammer2_proofs.original.operations.lateness.__main__ import main
+from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGRAMS
 from hammer2_proofs.original.operations.lateness.schedules import Size, search
 from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
-from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.original.operations.search import Coverage
 from hammer2_spec.original.votes.situation import Call
 
@@ -21,7 +21,7 @@ TERMS = "hammer2_spec.original.votes.terms"
 @pytest.mark.parametrize("size", DEFAULT)
 def test_the_repairs_of_the_store_keep_the_hypotheses_and_all_rules_but_that_across_calls(size):
     with hypotheses.asserting_hypotheses():
-        broken = {result.violation.rule for result in search(size, PROGRAMS) if result.violation}
+        broken = {result.violation.rule for result in search(size, LATE_PROGRAMS) if result.violation}
     assert broken <= {READS_THE_LAST_WRITE}
 
 
@@ -49,5 +49,5 @@ def test_every_kind_of_call_is_checked(monkeypatch):
     monkeypatch.setattr(hypotheses, "check", lambda call, *_: checked.add(call))
     assert not [*extras.counterexamples(Coverage())]
     with hypotheses.asserting_hypotheses():
-        assert not any(result.violation for result in search(Size("three masters", calls=1), PROGRAMS))
+        assert not any(result.violation for result in search(Size("three masters", calls=1), LATE_PROGRAMS))
     assert set(Call) - checked == {Call.PARENT_OF_A_ROOT, Call.ATTACH}  # they are checked as PARENT and CREATE

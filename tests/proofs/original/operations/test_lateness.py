@@ -7,8 +7,11 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.operations.record import OPERATIONS
-from hammer2_proofs.engines.mutation.injection import injected, read_bugs
+from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
+from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.lateness.__main__ import main
+from hammer2_proofs.original.operations.lateness.late_programs import BOUNDED_SCAN, LATE_PROGRAMS, RETRY
+from hammer2_proofs.original.operations.lateness.late_run import LateRun, Slow
 from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Faults, Size, search
 from hammer2_proofs.original.operations.lateness.sequential import SequentialRun
 from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
@@ -55,6 +58,81 @@ def test_a_bug_violates_its_rule(name):
         result = run(*BUGS[name].check.split("; "), "--keep-going")
     assert result.exit_code == 1, result.output
     assert BUGS[name].shows in result.stdout
+
+
+PROMPT_NODES = "with the same answers from prompt nodes"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("program", "function", "old", "new"),
+    [
+        (BOUNDED_SCAN, "searches:rejoin_scan", "key_beg is None", "True"),
+        (BOUNDED_SCAN, "searches:rejoin_scan", "key_beg > key_end", "key_beg >= key_end"),
+        (BOUNDED_SCAN, "searches:_may_go_on", "item.resumes_at is not None", "False"),
+        (BOUNDED_SCAN, "matching:comparison", "type_of(cluster, i) == PfsType.MASTER", "False"),
+        ("look across the end of a block", "matching:comparison", "tid_of(on, chain) == view.tid", "False"),
+        ("look across the end of a block", "ascent:can_search", "_covers(block, beg, end)", "True"),
+    ],
+)
+def test_a_member_that_is_lost_at_one_bad_block_is_missed_at_the_next(program, function, old, new):
+    with injected(Edit(f"hammer2_cluster.original.{function}", old, new)):
+        assert any(PROMPT_NODES in rule for rule in rules_broken_by(program))
+
+
+def rules_broken_by(program):
+    for size in DEFAULT:
+        if size.program == program:
+            yield from (result.violation.rule for result in search(size, LATE_PROGRAMS) if result.violation)
+
+
+@pytest.mark.slow
+def test_a_node_that_does_not_rejoin_fails_the_retry():
+    with injected(Edit("hammer2_cluster.runners.front_end:FrontEnd.receive", "self.may_join", "False")):
+        assert any("After a reconnect" in rule for rule in rules_broken_by(RETRY))
+
+
+def two_snapshots(client):
+    top = client.top()
+    if client.lock(top):
+        if client.snapshot(top):
+            client.snapshot(top)
+        client.unlock(top)
+    client.drop(top)
+
+
+class CancelsTheSecondSnapshot:
+    """A schedule in which node 0 may disconnect first. The other nodes have begun the call when it is cancelled."""
+
+    def __init__(self, loses_a_node):
+        self.loses_a_node = loses_a_node
+
+    def slow_nodes(self, _run):
+        return Slow(())
+
+    def answer(self, _run, _node, _question, answers):
+        return answers[0]
+
+    def lost_node(self, run, nodes):
+        has_two = len(run.model.snapshots_on(0)) == 2
+        return 0 if self.loses_a_node and has_two and 0 in nodes and not run.lost else None
+
+    def cancels(self, run):
+        return len(run.model.snapshots_on(0)) == 2
+
+    def ends_episode(self, _run):
+        return True
+
+
+@pytest.mark.parametrize(("loses_a_node", "blamed"), [(False, "0, 1, 2"), (True, "1, 2")])
+def test_a_cancelled_snapshot_is_found_beside_an_earlier_one_and_beside_a_lost_node(loses_a_node, blamed):
+    def cancel():
+        LateRun(WORLDS["three masters"], REPAIRED_3, CancelsTheSecondSnapshot(loses_a_node)).run_program(two_snapshots)
+
+    cancel()
+    keeps_it = Edit("hammer2_cluster.original.snapshot:snapshot_on_every_node", "error or i in write.failed", "False")
+    with injected(keeps_it), pytest.raises(Violation, match=rf"cancelled leaves nothing.*\[{blamed}\]"):
+        cancel()
 
 
 @pytest.mark.slow

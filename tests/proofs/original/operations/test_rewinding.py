@@ -8,12 +8,11 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.lateness import checkpoint
 from hammer2_proofs.original.operations.lateness.checkpoint import Checkpoint
 from hammer2_proofs.original.operations.lateness.comparison import SequentialRuns
+from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGRAMS
 from hammer2_proofs.original.operations.lateness.late_run import LateRun
 from hammer2_proofs.original.operations.lateness.schedules import Faults, PlannedSchedule, Size, run_once, search
 from hammer2_proofs.original.operations.lateness.sequential import facts_of
 from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
-from hammer2_proofs.original.operations.programs import PROGRAMS
-from hammer2_spec.original.semantics import REPAIRED_3
 
 SMALL = Size("three masters", calls=1, faults=1, kinds=Faults.OF_NODES | Faults.CANCELLATIONS)
 
@@ -40,10 +39,12 @@ def compare(monkeypatch):
     monkeypatch.setattr(LateRun, "abandon", note_ending)
 
     def compare(size, names):
-        sequential = {name: SequentialRuns(PROGRAMS[name], size.world, REPAIRED_3) for name in names}
+        sequential = {
+            name: SequentialRuns(LATE_PROGRAMS[name], size.world, size.semantics) for name in names if size.runs(name)
+        }
         seen = defaultdict(set)
         rewound, extensions = [], []
-        for result in search(size, {name: PROGRAMS[name] for name in names}):
+        for result in search(size, {name: LATE_PROGRAMS[name] for name in names}):
             schedule = PlannedSchedule(size, result.plan, seen[result.program])
             violation, _ = run_once(sequential[result.program], schedule)
             assert endings.pop() == endings.pop(), result
@@ -65,7 +66,7 @@ def test_rewound_runs_equal_runs_from_the_start(compare):
 @pytest.mark.long
 @pytest.mark.parametrize("size", [*DEFAULT, Size("three masters", calls=1, episodes=2)])
 def test_every_rewound_run_of_the_default_search_equals_its_run_from_the_start(compare, size):
-    compare(size, PROGRAMS)
+    compare(size, LATE_PROGRAMS)
 
 
 @pytest.mark.slow

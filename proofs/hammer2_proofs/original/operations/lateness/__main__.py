@@ -17,11 +17,11 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.program import python, quoted
 from hammer2_proofs.engines.mutation.runner import cpu_seconds
 from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses
+from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGRAMS
 from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Faults, Result, Size, search
 from hammer2_proofs.original.operations.lateness.sequential import Program
 from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
-from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
@@ -48,6 +48,10 @@ def bounds_of(size: Size) -> str:
     if size.paces == tuple(Pace):
         bounds.append("at every pace")
     bounds.append(f"up to {size.faults} × {_KINDS[size.kinds]}" if size.faults else "no fault")
+    if size.program:
+        bounds.append(f"only {size.program!r}")
+    if size.as_in_the_store:
+        bounds.append("under repaired-2")
     used = size._replace(alike_faults=size.alike_faults and size.faults > 1)
     heuristics = [text for name, text in _HEURISTICS.items() if getattr(used, name)]
     return ", ".join(bounds) + (f" ({'; '.join(heuristics)})" if heuristics else "")
@@ -80,7 +84,8 @@ def search_size(size: Size, programs: Mapping[str, Program], *, deep: bool, keep
         if violation := result.violation:
             text = report(size, result, deep=deep)
             if not keep_going:
-                raise NotPassed(f"{text}\nlate nodes, repaired-3: {violation}")
+                repairs = "repaired-2" if size.as_in_the_store else "repaired-3"
+                raise NotPassed(f"{text}\nlate nodes, {repairs}: {violation}")
             reports.setdefault((violation.rule, violation.operation), text)
     return Searched(runs, reports)
 
@@ -131,10 +136,10 @@ def main(deep: bool, world: str | None, program: str | None, keep_going: bool) -
             f"the worlds {'with' if deep else 'without'} --deep are: {'; '.join({size.name: 0 for size in every})}",
             param_hint="--world",
         )
-    if program is not None and program not in PROGRAMS:
-        raise click.BadParameter(f"the programs are: {'; '.join(PROGRAMS)}", param_hint="--program")
+    if program is not None and program not in LATE_PROGRAMS:
+        raise click.BadParameter(f"the programs are: {'; '.join(LATE_PROGRAMS)}", param_hint="--program")
     try:
-        programs = PROGRAMS if program is None else {program: PROGRAMS[program]}
+        programs = LATE_PROGRAMS if program is None else {program: LATE_PROGRAMS[program]}
         sys.exit(verify(sizes, programs, deep=deep, keep_going=keep_going))
     except KeyboardInterrupt:
         print("late nodes: interrupted")

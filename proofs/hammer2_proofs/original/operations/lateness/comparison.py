@@ -4,13 +4,15 @@ The *reference* is the sequential run without faults. A node is *sound* if it ha
 trusted it so far. A run with bad answers is also compared with the sequential run that gets the same ones.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
+from itertools import dropwhile
 from typing import Final
 
 from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.snapshot import CLID, FSID
-from hammer2_proofs.original.operations.caller import EDIT, FAILED
+from hammer2_proofs.original.operations.caller import EDIT, FAILED, Call
+from hammer2_proofs.original.operations.lateness.late_programs import reconnect
 from hammer2_proofs.original.operations.lateness.late_run import LateRun
 from hammer2_proofs.original.operations.lateness.sequential import (
     Answer,
@@ -49,10 +51,17 @@ class SequentialRuns:
         return self._records[key]
 
 
+def _results_of(calls: Iterable[Call]) -> list[tuple[str, object]]:
+    return [(call.name, call.result) for call in calls]
+
+
+def _since_the_reconnect(calls: Iterable[Call]) -> list[tuple[str, object]]:
+    return _results_of(dropwhile(lambda call: call.name != reconnect.__name__, calls))
+
+
 def has_the_results_of(records: list[Record], run: LateRun) -> bool:
     """Return whether a run has so far made the recorded calls, with their results."""
-    recorded = [(record.call.name, record.call.result) for record in records[: len(run.calls)]]
-    return recorded == [(call.name, call.result) for call in run.calls]
+    return _results_of(record.call for record in records[: len(run.calls)]) == _results_of(run.calls)
 
 
 class Comparison:
@@ -85,6 +94,10 @@ class Comparison:
     def check_call(self, run: LateRun) -> None:
         """Check the last call's result, and the nodes for which it has waited."""
         number = len(run.calls) - 1
+        if run.returned:
+            self._check_retry(run)
+        elif run.calls[number].result == FAILED and not run.lost:
+            self._check_failure(run)
         if self._matching < number or self._soft & run.faulty:  # after a soft member, the masters have other data
             return
         call = run.calls[number]
@@ -102,6 +115,24 @@ class Comparison:
             self._matching += 1
             if run.awaited and call.result != FAILED:
                 self._check_wait(run)
+
+    def _check_failure(self, run: LateRun) -> None:
+        """Bad answers of different nodes can leave no sound majority, although each call still has a majority."""
+        number = len(run.calls) - 1
+        expected = _results_of(record.call for record in self._sequential.records_with(run.bad_answers_given))
+        if number < len(expected) and expected[:number] == _results_of(run.calls[:number]):
+            name, result = expected[number]
+            rule = "Without a disconnect, a call fails only if it does with the same answers from prompt nodes"
+            run.demand(result == FAILED or name != run.calls[number].name, rule, f"expected {result}")
+
+    def _check_retry(self, run: LateRun) -> None:
+        """The calls before the reconnect may have failed, so the other rules compare no longer."""
+        if self._must_match(run):
+            found = _since_the_reconnect(run.calls)
+            expected = _since_the_reconnect(record.call for record in self._reference)[: len(found)]
+            run.demand(
+                found == expected, "After a reconnect, calls have the results of a run without faults", str(found[-1])
+            )
 
     def _check_wait(self, run: LateRun) -> None:
         """In a cluster of super-roots every member decides alone, and so is needed.

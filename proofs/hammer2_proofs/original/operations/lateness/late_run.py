@@ -5,7 +5,7 @@ on otherwise. At the end of an episode all nodes catch up.
 """
 
 from collections import Counter, deque
-from collections.abc import Coroutine, Iterable, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Sequence
 from enum import Enum
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
@@ -13,10 +13,11 @@ from typing import Any, Final, NamedTuple, Protocol
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original.call_log import CallLog
-from hammer2_cluster.original.objects import Cluster, Iocb
+from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.simulated import Event, Simulation
 from hammer2_proofs.original.operations.caller import EDIT, FAILED, Call, Caller
+from hammer2_proofs.original.operations.lateness.late_programs import reconnect
 from hammer2_proofs.original.operations.lateness.sequential import Answer, Program
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import Semantics
@@ -83,6 +84,7 @@ class LateRun(Caller):
         self._rules: Final = rules
         self._simulation: Final = Simulation(len(world.specs))
         self.on = self._front_end = self._simulation.client(CLIENT, CallLog(self.model), semantics)
+        self._simulation.shared.root_of = self._root_of
         self._senders: Final = [deque[int]() for _ in world.specs]
         """For each node, the number of the call that has sent each queued step."""
         for node in self._simulation.nodes:
@@ -95,6 +97,8 @@ class LateRun(Caller):
         self.calls: Final[list[Call]] = []
         self.bad_answers_given: Final[list[Answer]] = []
         self.lost: Final[set[int]] = set()
+        self.returned: set[int] = set()
+        """The nodes that were lost, and have reconnected."""
         self.story: Final[list[str]] = []
         self.has_waited = False
         """Whether the present call has needed answers."""
@@ -146,6 +150,12 @@ class LateRun(Caller):
         self._may_lose(range(len(self.model.nodes)))
         self.has_waited = False
         self.awaited = set()
+
+    def do(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
+        """See ``Judge``."""
+        if operation is reconnect:
+            self._bring_back()
+        return super().do(operation, *args)
 
     def run(self, operation: Coroutine[Any, Any, Any]) -> Any:  # noqa: ANN401 - whatever it returns
         """Run an operation. Prompt nodes answer in slot order, and a slow one only if none of them can."""
@@ -287,6 +297,28 @@ class LateRun(Caller):
             self._undelivered[node] += 1
             while self._undelivered[node]:  # the news comes after the answers that are on their way
                 self._deliver(node)
+
+    def _bring_back(self) -> None:
+        """Remount the lost nodes. They have missed no write, so their resync only takes back the marks."""
+        self._forget_lost_memory()
+        for node in sorted(self.lost):
+            self.story.append(f"[node {node} reconnects]")
+            deref(self.model.pfs).behind.discard(node)
+            for chain in self.model.nodes[node].chains:
+                chain.data = None
+            root = self._root_of(node)
+            root.refs += 1  # the mount holds it until the client does
+            self._simulation.reconnect(node)
+            self._undelivered[node] += 1
+            self._deliver(node)
+            while self._senders[node]:
+                self._take_step(node)
+            root.refs -= 1
+        self.returned |= self.lost
+        self.lost.clear()
+
+    def _root_of(self, node: int) -> Chain:
+        return self.model.nodes[node].root
 
     def abandon(self) -> None:
         """Close an operation that still waits."""

@@ -15,12 +15,13 @@ from hammer2_proofs.original.operations.caller import EDIT, FAILED
 from hammer2_proofs.original.operations.chain_model import EDITED, Node
 from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.lateness.comparison import Comparison, SequentialRuns
+from hammer2_proofs.original.operations.lateness.late_programs import RETRY
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
 from hammer2_proofs.original.operations.lateness.rewinding import RewindingRun
 from hammer2_proofs.original.operations.lateness.sequential import NO_EXCEPTION, Program, Record
 from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, Semantics
 from hammer2_spec.vocabulary import PfsType
 
 Choice = TypeVar("Choice")
@@ -65,6 +66,19 @@ class Size(NamedTuple):
     """A heuristic: no other node is slow or has a fault."""
     whole_clusters: bool = False
     """A heuristic: an episode is varied only until the sequential run drops a node that its first vote has trusted."""
+    program: str | None = None
+    """The only program to run. None stands for all but the retry, which needs nodes that are in sync."""
+    as_in_the_store: bool = False
+    """Whether to run repaired-2. The later repairs make up for some bugs in code on which the store relies."""
+
+    @property
+    def semantics(self) -> Semantics:
+        """The repairs in force."""
+        return REPAIRED_2 if self.as_in_the_store else REPAIRED_3
+
+    def runs(self, program: str) -> bool:
+        """Return whether a program belongs to this size."""
+        return program != RETRY if self.program is None else program == self.program
 
     @property
     def world(self) -> World:
@@ -253,7 +267,7 @@ def _state_of(run: LateRun, node: Node) -> Hashable:
     slots = [node.chains.index(chain) if chain in node.chains else chain is not None for chain in members]
     foci = [cluster.focus is not None and cluster.focus.hmp == node.number for cluster in run.held]
     is_marked = run.model.pfs is not None and node.number in run.model.pfs.behind
-    return node.spec, *chains, *slots, *foci, is_marked, node.number in run.faulty
+    return node.spec, *chains, *slots, *foci, is_marked, node.number in run.faulty, node.number in run.returned
 
 
 class _SkippingReplays(Comparison):
@@ -319,8 +333,10 @@ def search(size: Size, programs: Mapping[str, Program]) -> Iterator[Result]:
     """Yield every run. Those of a program are ordered by the number of their unusual choices."""
     episodes: set[Hashable] = set()
     for name, program in programs.items():
+        if not size.runs(name):
+            continue
         try:
-            sequential = SequentialRuns(program, size.world, REPAIRED_3)
+            sequential = SequentialRuns(program, size.world, size.semantics)
         except Violation as violation:
             yield Result(name, None, violation, "in its sequential run")
             continue

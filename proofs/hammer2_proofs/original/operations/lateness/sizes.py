@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from hammer2_proofs.original.operations.lateness.late_programs import BOUNDED_SCAN, RETRY
 from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import Faults, Size
 from hammer2_proofs.original.operations.lateness.worlds import UNEVEN
@@ -18,6 +19,10 @@ ONE_OF_EACH_KIND: Final = (
     "a soft slave and a soft master",
 )
 """The uneven worlds of the default search."""
+
+_TWO_BAD_BLOCKS: Final = Size("three masters", calls=2, faults=2, kinds=Faults.BAD_ANSWERS, alike_faults=False)
+_SCAN: Final = _TWO_BAD_BLOCKS._replace(name="three masters with three keys", program=BOUNDED_SCAN)
+_RETRY: Final = Size("three masters", calls=1, faults=2, kinds=Faults.DISCONNECTS, program=RETRY)
 
 DEFAULT: Final = (
     Size("three masters", calls=3, paces=tuple(Pace)),
@@ -36,9 +41,15 @@ DEFAULT: Final = (
     ),
     Size("two soft masters", calls=1, faults=1, whole_clusters=True),
     Size("five masters with block tables", calls=1, faults=2, whole_clusters=True),
+    _TWO_BAD_BLOCKS._replace(program="look across the end of a block"),
+    _SCAN,
+    _SCAN._replace(calls=1, episodes=2, as_in_the_store=True),
+    _RETRY,
+    _RETRY._replace(as_in_the_store=True),
 )
 DEEP: Final = (
     *DEFAULT,
+    _SCAN._replace(episodes=2, as_in_the_store=True),
     Size("three masters", calls=20, paces=tuple(Pace), shared_episodes=False),
     Size("three masters", calls=2, episodes=3),
     *(Size(name, calls=3) for name in UNEVEN),

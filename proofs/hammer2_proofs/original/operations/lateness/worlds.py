@@ -11,6 +11,7 @@ from hammer2_spec.vocabulary import BrefType
 EVEN: Final = {
     "two masters": WORLDS["two masters"],
     "three masters": WORLDS["three masters"],
+    "three masters with three keys": World((NodeSpec(keys=(1, 2, 3)),) * 3, 3),
     "four masters": World((M,) * 4, 4),
     "five masters": World((M,) * 5, 5),
     "five masters with block tables": World((NodeSpec(indirect=True),) * 5, 5),
