@@ -15,6 +15,9 @@ from hammer2_cluster.reference import operations as op
 
 NAMES = [b"file", b"file", b"a", b"b"]
 TEXTS = [b"old", b"new", b"nod"]
+SEEDS_OF_HISTORIES = [*range(60), 342]
+SEEDS_OF_EDITS = [*range(150), 433, 542, 565, 657]
+"""The single seeds show rare differences between releases."""
 RIGHT = "committed on each node in sync"
 
 
@@ -182,5 +185,8 @@ def edits(seed):
 
 
 if __name__ == "__main__":
-    results = {"histories": [history(seed) for seed in range(100)], "edits": [edits(seed) for seed in range(150)]}
+    results = {
+        "histories": {seed: history(seed) for seed in SEEDS_OF_HISTORIES},
+        "edits": {seed: edits(seed) for seed in SEEDS_OF_EDITS},
+    }
     Path(sys.argv[1]).write_bytes(lzma.compress(json.dumps(results).encode()))

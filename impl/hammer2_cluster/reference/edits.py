@@ -220,7 +220,7 @@ class Edits:
                 del self._loaded[buffer.chain]
 
     def show_in(self, focus: Chain) -> None:
-        """Copy the open bytes of other nodes to a focus that the caller is about to edit.
+        """Copy an element's open bytes to a focus that the caller is about to edit.
 
         Two clusters of one element can have different foci. An edit back to an old value would be invisible there.
         """
@@ -232,8 +232,9 @@ class Edits:
             return
         for buffer in buffers:
             for offset, byte in buffer.missing_in(focus.data).items():
-                if buffer.chain.hmp != focus.hmp and offset not in target.open and is_replicated(focus, offset):
-                    focus.data[offset] = byte.new
+                is_the_last_write = buffer.data[offset] in (byte.old, byte.new)  # no call has stored a third value
+                if is_the_last_write and is_replicated(focus, offset):
+                    focus.data[offset] = target.open.get(offset, byte).new
 
     def _update_lost_focus(self, cluster: Cluster, lost: Chain) -> None:
         """The caller reads and edits its copy until the next vote. It must get the writes through other clusters."""

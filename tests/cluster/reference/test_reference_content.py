@@ -137,7 +137,8 @@ def test_a_resync_copies_and_removes_a_low_key_of_the_super_root(soft_masters, k
 
 def test_the_outbox_of_a_soft_member_is_reserved():
     with ReferenceCluster(1, soft_masters=1) as cluster:
-        with pytest.raises(ValueError, match="reserved"), cluster.lock_directory() as directory:
+        directory = cluster.lock_directory()
+        with pytest.raises(ValueError, match="reserved"):
             make_inode(directory, super_root(directory), 5)
 
 

@@ -141,7 +141,7 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
         ),
         (OUTCOMES, "empty_base", "soft:SoftLock.modify", "base is not None", "base"),
         (OUTCOMES, "a_late_snapshot", "stepping:SteppedEngine.step", "self._end_a_deadlock()", "False"),
-        (OUTCOMES, "holds='a reference'", "edits:Edits._belongs_to_another_client", "self._shared", "False"),
+        (OUTCOMES, "a_reference_of_a_reader", "edits:Edits._belongs_to_another_client", "self._shared", "False"),
         (command.Interface.UNEVEN, "convert", "calling:discard_replaced_tables", "destroy(child)", "pass"),
         (
             OUTCOMES,
@@ -200,3 +200,11 @@ def test_a_bug_gives_a_program_that_fails_only_with_it(part, selection, function
         with pytest.raises(type(failure.error)):
             exec(failure.program, {})  # noqa: S102 - our own output
     exec(failure.program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.slow
+def test_a_bug_in_a_start_without_a_master_is_found():
+    [restarts] = [part for part in PARTS if isinstance(part, command.Restarts)]
+    needs_every_tid = Edit("hammer2_cluster.store.replication.assembly:Assembly.__init__", "tid is None", "tid + 0 < 0")
+    with injected(needs_every_tid):
+        assert all(prepared.restart_without(0) for prepared in restarts.states)

@@ -257,26 +257,32 @@ def the_order_of_the_calls_is_free(order: str, links: bool) -> None:
         expect(cluster.entries(0), {FILE_NAME: NEW})
 
 
-@statement(order=_ORDERS, holds=["a lock", "a reference"])
-def a_reader_does_not_affect_an_edit(order: str, holds: str, links: bool) -> None:
-    """Its lock on the file makes a node late. Its reference shows it the writer's memory, until before the commit."""
+@statement(order=_ORDERS)
+def the_order_is_free_beside_a_late_node(order: str, links: bool) -> None:
+    """It commits when its reader has left."""
     with cluster_of(links, masters=3) as cluster:
+        with cluster.lock_read_only(1) as reader:
+            with cluster.lock_directory() as directory:
+                _ORDERS[order](directory, file_in(directory))
+            expect((reader.data, cluster.late_nodes), (OLD, [0]))
+        expect_health(cluster)
+        expect(cluster.nodes[0].data, NEW)
+
+
+@statement(order=[*_ORDERS, *_OF_EACH_MEMBER])
+def a_reference_of_a_reader_does_not_affect_an_edit(order: str) -> None:
+    """Without links, it shows the writer's memory. The reader unlocks before the commit."""
+    with cluster_of(False, masters=3) as cluster:
         with cluster.lock_directory() as directory:
             directory.create(b"other")
-        reader = cluster.lock_read_only(1, name=FILE_NAME if holds == "a lock" else b"other")
-        if holds == "a reference":
-            root = reader.call(op.parent, reader.cluster)
-            shown, _ = reader.call(op.lookup, root, 0, FILE, FILE, op.Lookup.NOLOCK | op.Lookup.SHARED)
-            reader.call(op.unlock, root)
+        reader = cluster.lock_read_only(1, name=b"other")
+        root = reader.call(op.parent, reader.cluster)
+        reference, _ = reader.call(op.lookup, root, 0, FILE, FILE, op.Lookup.NOLOCK | op.Lookup.SHARED)
+        reader.call(op.unlock, root)
         with cluster.lock_directory() as directory:
             file = file_in(directory)
-            if holds == "a reference":
-                reader.call(op.ref, shown)
-            _ORDERS[order](directory, file)
-            if holds == "a reference":
-                reader.unlock()
-        if holds == "a lock":
-            expect((reader.data, cluster.late_nodes), (OLD, [0]))
+            reader.call(op.ref, reference)
+            {**_ORDERS, **_OF_EACH_MEMBER}[order](directory, file)
             reader.unlock()
         expect_health(cluster)
         expect(cluster.nodes[0].data, NEW)
