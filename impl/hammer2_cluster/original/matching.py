@@ -6,7 +6,7 @@ from typing import NamedTuple
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import votes
 from hammer2_cluster.original.locking import error_of, inode_of, slot_for, tid_of, type_of
-from hammer2_cluster.original.membership import follow_moved_parent, release, roster_of, view_of
+from hammer2_cluster.original.membership import SOFT_TYPES, follow_moved_parent, release, roster_of, view_of
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original.decision.configuration import ABSENT, Slot
@@ -59,7 +59,7 @@ def comparison(on: Runner, cluster: Cluster) -> Callable[[int], None]:
             flags ^= ChainFlag.MODIFIED  # the same change of an entry modifies other block tables on each node
         if not votes.is_in_sync(view, states, slot_for(on, cluster, i, chain), (identity, flags)):
             release(on, cluster.array[i], view.flags & ClusterFlag.LOCKED != 0, refs)
-            if chain.error and type_of(cluster, i) == PfsType.MASTER:  # a later key of a scan may need its vote
+            if chain.error and type_of(cluster, i) in (PfsType.MASTER, *SOFT_TYPES):  # a scan may need it later
                 cluster.array[i].resumes_at = chain.bref.key + 2**chain.bref.keybits
 
     return compare

@@ -70,7 +70,7 @@ PROMPT_NODES = "with the same answers from prompt nodes"
         (BOUNDED_SCAN, "searches:rejoin_scan", "key_beg is None", "True"),
         (BOUNDED_SCAN, "searches:rejoin_scan", "key_beg > key_end", "key_beg >= key_end"),
         (BOUNDED_SCAN, "searches:_may_go_on", "item.resumes_at is not None", "False"),
-        (BOUNDED_SCAN, "matching:comparison", "type_of(cluster, i) == PfsType.MASTER", "False"),
+        (BOUNDED_SCAN, "matching:comparison", "(PfsType.MASTER, *SOFT_TYPES)", "()"),
         ("look across the end of a block", "matching:comparison", "tid_of(on, chain) == view.tid", "False"),
         ("look across the end of a block", "ascent:can_search", "_covers(block, beg, end)", "True"),
     ],

@@ -30,10 +30,11 @@ class Prepared(NamedTuple):
     def restart_without(self, master: int) -> Failure | None:
         """Restart while a master is down, read and write without it if the others can, and heal."""
         machine = InterleavingMachine()
-        machine.start(self._bounds_with(more_faults=2))
+        machine.start(self._bounds_with(more_faults=2)._replace(extras=(*self.bounds.extras, "restart")))
         read = _client("lock", shared=True) + _client("unlock")
-        resyncs = _nodes("resync", *range(self.bounds.masters))
-        steps = (*_nodes("fail", master), Step.of("restart"), *read, *resyncs, *_WRITE, *_client("unlock"))
+        resyncs = _nodes("resync", *range(self.bounds.masters), halfway=False)
+        write = _client("lock", shared=False) + _client("modify", "unlock")
+        steps = (*_nodes("fail", master, during=None), Step.of("restart"), *read, *resyncs, *write)
         result = machine.replay(steps, prepared=self.steps)
         return result if isinstance(result, Failure) else None
 

@@ -93,11 +93,14 @@ class Comparison:
 
     def check_call(self, run: LateRun) -> None:
         """Check the last call's result, and the nodes for which it has waited."""
-        number = len(run.calls) - 1
+        self._compare_with_the_reference(run)
         if run.returned:
             self._check_retry(run)
-        elif run.calls[number].result == FAILED and not run.lost:
+        elif run.calls[-1].result == FAILED and not run.lost:
             self._check_failure(run)
+
+    def _compare_with_the_reference(self, run: LateRun) -> None:
+        number = len(run.calls) - 1
         if self._matching < number or self._soft & run.faulty:  # after a soft member, the masters have other data
             return
         call = run.calls[number]
@@ -117,7 +120,12 @@ class Comparison:
                 self._check_wait(run)
 
     def _check_failure(self, run: LateRun) -> None:
-        """Bad answers of different nodes can leave no sound majority, although each call still has a majority."""
+        """Bad answers of different nodes can leave no sound majority, although each call still has a majority.
+
+        A stale master leaves if it is late, but can help a sequential ``parent`` to its majority. So none may be stale.
+        """
+        if not self._masters <= self._reference[-1].in_sync:
+            return
         number = len(run.calls) - 1
         expected = _results_of(record.call for record in self._sequential.records_with(run.bad_answers_given))
         if number < len(expected) and expected[:number] == _results_of(run.calls[:number]):
