@@ -80,6 +80,14 @@ def test_a_member_that_is_lost_at_one_bad_block_is_missed_at_the_next(program, f
         assert any(PROMPT_NODES in rule for rule in rules_broken_by(program))
 
 
+@pytest.mark.long
+def test_a_stale_slave_excuses_no_failure():
+    size = Size("four masters, and slaves behind and ahead", calls=2, faults=2, kinds=Faults.BAD_ANSWERS)
+    results = search(size._replace(alike_faults=False, only_masters=True, program=BOUNDED_SCAN), LATE_PROGRAMS)
+    with injected(Edit("hammer2_cluster.original.searches:rejoin_scan", "key_beg is None", "True")):
+        assert any(PROMPT_NODES in str(result.violation) for result in results)
+
+
 def rules_broken_by(program):
     for size in DEFAULT:
         if size.program == program:
