@@ -48,7 +48,7 @@ from hammer2_proofs.original.interleavings.cluster.interface.outcomes import (
     heal,
     raising,
 )
-from hammer2_spec.vocabulary import OpFlag, PfsType
+from hammer2_spec.vocabulary import BrefFlag, OpFlag, PfsType
 
 statement: Final = Statements()
 _Calls = Callable[[LockedDirectory, op.Cluster], object]
@@ -96,6 +96,12 @@ def _of_every_blockref(field: str, value: int, lock: Lock, file: op.Cluster) -> 
         setattr(chain.bref, field, value)
 
 
+def _of_the_blockref_flags(lock: Lock, cluster: op.Cluster) -> None:
+    writable(lock, cluster)
+    for _, chain in cluster.members():
+        chain.bref.flags ^= BrefFlag.PFSROOT
+
+
 def _of_the_length_of_a_source(lock: Lock, _file: op.Cluster) -> None:
     writable(lock, lock.cluster).pop()
     lock.call(op.snapshot, lock.cluster, "flushed")
@@ -128,6 +134,8 @@ _MISTAKES: Final[Mapping[str, tuple[_Calls, str]]] = {
     "blockref": (_of_the_blockref, "blockref"),
     "every key": (partial(_of_every_blockref, "key", FREE_KEY), "blockref"),
     "too large a method": (partial(_of_every_blockref, "methods", 256), "blockref"),
+    "blockref of the root": (lambda lock, _: _of_the_blockref_flags(lock, lock.cluster), "blockref"),
+    "blockref of the super-root": (lambda lock, _: _of_the_blockref_flags(lock, super_root(lock)), "blockref"),
     "taken back": (_taken_back_after_a_copy, "call modsync"),
     "pfs_fsid": (partial(_of_the_root, 0xA0), "does not copy"),
     "table": (partial(_of_the_root, TABLE_AT), "block table"),
@@ -228,8 +236,27 @@ def _after_a_permanent_deletion(lock: LockedDirectory, file: op.Cluster) -> None
     lock.create(FILE_NAME, NEW)
 
 
+def _of_every_key_in_a_move(lock: LockedDirectory, file: op.Cluster) -> None:
+    lock.call(op.delete, lock.cluster, file, 0)
+    for _, chain in file.members():
+        chain.bref.key += 1
+    lock.call(op.rename, lock.cluster, file, 0, None)
+    modify(lock)
+
+
+def _taken_back_at_once(lock: LockedDirectory, file: op.Cluster) -> None:
+    block = make_block(lock, lock.cluster, 0)
+    for element, offset in ((file, TIME_AT), (block, 0)):
+        for byte in (1, 0):
+            lock.call(op.rdata, element).data[offset] = byte
+    for flags in (0, OpFlag.DIRECTDATA):
+        writable(lock, file)[OP_FLAGS_AT] = flags
+    edit(lock, file, TABLE_AT, NEW)
+
+
 _OF_EACH_MEMBER: Final[Mapping[str, _Calls]] = {
     "every member": _of_every_member,
+    "every key": _of_every_key_in_a_move,
     "every blockref": partial(_of_every_blockref, "methods", 0),
 }
 """These cannot reach a late node."""
@@ -237,6 +264,7 @@ _ORDERS: Final[Mapping[str, _Calls]] = {
     "calls between": _with_calls_between,
     "between resizes": _between_resizes,
     "across a snapshot": _across_a_snapshot,
+    "taken back at once": _taken_back_at_once,
     "scratch space": _with_scratch_space,
     "after a permanent deletion": _after_a_permanent_deletion,
     "overwritten and reverted": _overwritten_and_reverted,
