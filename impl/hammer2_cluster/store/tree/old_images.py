@@ -1,6 +1,6 @@
 """The images that ``replace`` has set aside, and the records that tell them from a user's files of the same names.
 
-A record is written after its image has got its name, and is removed last. So no crash leaves a claim to another file.
+A record stays empty until its image has got its name, and is removed last. So no crash leaves a claim to another file.
 Nothing here reads an image, which may be dead or locked.
 """
 
@@ -57,6 +57,8 @@ class OldImage:
 
     def create(self) -> None:
         """Give the present image this name too, and record that. Raises OSError."""
+        self._record.open("xb", buffering=0).close()  # this tells a link that a crash has left from a user's
+        sync_directory(self.path.parent)
         if self._image.is_symlink():
             self.path.symlink_to(self._beside_target)
             sync_directory(self.path.parent)
@@ -65,10 +67,9 @@ class OldImage:
         except ordinary(OSError):  # without hard links, the node is absent for a moment
             self._target.replace(self._beside_target)
         sync_directory(self._target.parent)
-        with self._record.open("xb", buffering=0) as record:
+        with self._record.open("r+b", buffering=0) as record:
             record.write(self._identity())
             sync_file(record.fileno())
-        sync_directory(self.path.parent)
 
     def disown(self) -> None:
         """Leave the file to the user. Raises OSError."""
@@ -83,13 +84,13 @@ class OldImage:
     def remove_remains(self) -> None:
         """Remove what a crash can leave: a second name of the present image, or a link or record without a file."""
         with tolerate(OSError):
-            is_beside_target = real_path(self.path) == self._beside_target
-            if self.path.exists():
-                if is_beside_target and self.path.samefile(self._target):
-                    self.delete()
-            elif is_beside_target or self._record.exists():
+            if not self._record.exists():
+                return
+            if not self.path.exists():
                 self.path.unlink(missing_ok=True)
                 self.disown()
+            elif real_path(self.path) == self._beside_target and self.path.samefile(self._target):
+                self.delete()
 
 
 def old_images(image: Path) -> list[OldImage]:

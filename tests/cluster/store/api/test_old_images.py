@@ -103,6 +103,14 @@ def test_a_file_of_the_user_stays_with_a_warning(store, kind, is_served, monkeyp
     assert (extras(store), old.read_bytes() == before, str(old) in caplog.text) == ([old.name], True, True)
 
 
+def test_a_hard_link_of_the_user_keeps_the_image_across_a_replacement(store):
+    put(store, "thesis")
+    (store / "1.img.old").hardlink_to(store / "1.img")
+    resync(store)
+    replace(store)
+    assert (extras(store), len(names_in(store / "1.img.old"))) == (["1.img.old"], 1)
+
+
 def test_an_image_that_is_renamed_under_its_server_stays(store):
     with serving(store / "1.img") as address:
         h2.attach(store, 1, address)
