@@ -102,7 +102,7 @@ async def resize(
 @ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
 @ensure(writing.the_cluster_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
 @ensure(effects.there_is_a_result_exactly_if_the_cluster_is_modified, needs=IDEAL, costly=True)
-@ensure(effects.only_success_repoints_the_inode_and_dirties_its_vnode, costly=True)
+@ensure(effects.success_repoints_the_inode_and_dirties_its_vnode, costly=True)
 @ensure(effects.success_marks_the_inode)
 @ensure(effects.a_result_is_ready_for_editing, needs=[*QUORUM, "rechecked_write"])
 @ensure(lambda cluster, result: result is None or result is cluster.focus, "the result is the focus, or None")

@@ -77,16 +77,13 @@ def success_marks_the_inode(ip: InodeView, result: ChainView | None, OLD: Old) -
     return bool(ip.flags == OLD.inode_flags | InodeFlag.MODIFIED or (result is None and ip.flags == OLD.inode_flags))
 
 
-def only_success_repoints_the_inode_and_dirties_its_vnode(
+def success_repoints_the_inode_and_dirties_its_vnode(
     ip: InodeView, cluster: ClusterView, result: ChainView | None, OLD: Old
 ) -> bool:
-    """An inode without a vnode is only repointed. The two calls may come in any order."""
-    expected = []
-    if result is not None:
-        expected.append(Call("inode_repoint", ip, (cluster,)))
-        if ip.vp:
-            expected.append(Call("vsetisdirty", ip))
-    return set(OLD.entry.calls("inode_repoint", "vsetisdirty")) == set(expected)
+    """The calls may come in any order. A failure may dirty the vnode too, but must not repoint the inode."""
+    made = set(OLD.entry.calls("inode_repoint", "vsetisdirty"))
+    dirtied = {Call("vsetisdirty", ip)} if ip.vp else set()
+    return made <= dirtied if result is None else made == {Call("inode_repoint", ip, (cluster,)), *dirtied}
 
 
 # ---- modsync

@@ -48,3 +48,7 @@ class RebuiltModel(Model):
     def may_be_written(self, chain: Chain) -> bool:  # noqa: ARG002 - see below
         """Leave this to the contracts. The model's own rule knows only the tids with which the nodes began."""
         return True
+
+    def _reachable(self, chain: Chain) -> bool:
+        """Only a locked descendant keeps a chain in memory, because another client may move any other away."""
+        return any(child.locks or self._reachable(child) for child in self.chains if child.parent is chain)

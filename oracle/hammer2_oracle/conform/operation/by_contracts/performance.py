@@ -1,6 +1,7 @@
 """One call of an operation, in which a port takes the place of the body of the reference's function."""
 
 from collections.abc import Callable, Coroutine, Iterator
+from itertools import groupby
 from types import SimpleNamespace
 from typing import Any, Final, cast
 
@@ -21,6 +22,7 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.changes import look
 from hammer2_oracle.operations.picture import draw
 from hammer2_oracle.operations.recorded import number as number_of
+from hammer2_oracle.operations.recorded import unpack
 from hammer2_proofs.original.operations.chain_model import Misuse
 from hammer2_proofs.original.operations.judge import parameters
 from hammer2_spec.original.cluster_rules import ChainView
@@ -47,6 +49,12 @@ def _holds(rule: Callable[..., object], *arguments: object) -> bool:
         return False
 
 
+def _changed_ranges(earlier: bytearray, now: bytearray) -> str:
+    offsets = range(min(len(earlier), len(now)))
+    runs = [[*run] for differs, run in groupby(offsets, lambda offset: earlier[offset] != now[offset]) if differs]
+    return ", ".join(f"{run[0]:#x}-{run[-1]:#x}" for run in runs)
+
+
 class Performance:
     """Takes the snapshots of the contracts when it is created, and evaluates them on the port's reply."""
 
@@ -62,6 +70,8 @@ class Performance:
         self._fields: Final = {cluster: frames.fields_of(cluster) for cluster in self._model.clusters.values()}
         self._writable: Final = {cluster: writable_slots(self.below.on, cluster) for cluster in entry.before}
         self._observed: frames.Observed | None = None
+        self._edits: Final[dict[int, tuple[records.ChainChange, bytearray | None]]] = {}
+        """The port's own changes of each chain, with its earlier data."""
         operation = CALLS[case.question.op].operation
         self._arguments: Final = tuple(map(self._argument, parameters(operation)))
         contracts: Contracts = vars(operation)["contracts"]
@@ -108,6 +118,10 @@ class Performance:
         if result is not UNSET:
             yield f"it returns {in_json(result)}"
         yield from (f"then: {in_json(said)}" for said in notices.after_the_call)
+        for number, (change, earlier) in self._edits.items():
+            if change.data and earlier:
+                ranges = _changed_ranges(earlier, deref(unpack(change.data)))
+                yield f"it changes these bytes of chain {number}: {ranges}"
         if self._observed:
             clusters = cast(list[Cluster], [*self._observed.arguments, *self._observed.new_clusters])
             yield from (f"afterwards, {line}" for line in draw(clusters))
@@ -143,6 +157,7 @@ class Performance:
                 rule = _words_of(frames.only_the_permitted_fields_of_chains_are_assigned)
                 raise Broken(rule, f"{', '.join(forbidden)} of chain {number}")
             assigned[model.chains[number]] = fields
+            self._edits[number] = change, model.chains[number].data
 
         stated = given.clusters | (state.clusters or {})
         clusters = {number: record for number, record in stated.items() if number in model.clusters}
