@@ -13,9 +13,10 @@ from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain
 from hammer2_cluster.reference.contents import Element
 from hammer2_cluster.reference.disk import Disk
-from hammer2_cluster.reference.peeking import content_of
+from hammer2_cluster.reference.peeking import content_of, element_keys
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import own
+from hammer2_cluster.store.tree.inode_data import is_direct
 from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
@@ -72,12 +73,15 @@ class ContentJournal(Journal):
     def _digest_of(self, chain: StoredChain) -> bytes:
         """The tid is the one before the flush, which gives each of these elements the same new one on all nodes."""
         bref = chain.bref
-        element = Element.of(bref, bytes(content_of(self._disks, chain)), is_live_root=chain.is_boundary())
+        content = bytes(content_of(self._disks, chain))
+        element = Element.of(bref, content, is_live_root=chain.is_boundary())
+        has_table = bref.type == BrefType.INODE and not is_direct(content)
+        keys = sorted(element_keys(self._disks, chain)) if has_table else []  # the table itself differs between nodes
         attributes = bref.type, bref.keybits, bref.flags, bref.methods, bref.copyid, bref.vradix
         fields = [
             int(field) for field in (*attributes, bref.mirror_tid, chain.stamp or 0, bref.modify_tid, *chain.path())
         ]
-        return blake2b(repr(fields).encode() + deref(element.content)).digest()
+        return blake2b(repr((fields, keys)).encode() + deref(element.content)).digest()
 
 
 def _to_be_written(top: StoredChain) -> list[StoredChain]:

@@ -1,6 +1,6 @@
 """Look at a node's trees between two steps. This takes no lock, and no planned failure strikes in it."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.reference.disk import Disk
@@ -8,7 +8,7 @@ from hammer2_cluster.store.tree.blockref import Entry, offset_of, size_of
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.inode_data import is_direct
 from hammer2_cluster.store.tree.volume import entries_in
-from hammer2_spec.vocabulary import BrefType, ChainFlag
+from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag
 
 
 def content_of(disks: Sequence[Disk], chain: StoredChain) -> bytes | bytearray:
@@ -28,17 +28,24 @@ def flushed_table_of(disks: Sequence[Disk], inode: StoredChain) -> bytes | None:
 
 
 def has_elements(disks: Sequence[Disk], table: StoredChain, first: int, last: int) -> bool:
-    """Return whether an element below a table has a key in a range. An emptied indirect block is no element."""
+    """Return whether an element below a table has a key in a range."""
+    return next(element_keys(disks, table, first, last), None) is not None
 
-    def has_one_at(entry: Entry, chain: StoredChain | None) -> bool:
+
+def element_keys(disks: Sequence[Disk], table: StoredChain, first: int = 0, last: int = KEY_MAX) -> Iterator[int]:
+    """Yield the keys of the elements below a table that overlap a range. No indirect block is one."""
+
+    def keys_at(entry: Entry, chain: StoredChain | None) -> Iterator[int]:
         if entry.last < first or last < entry.key:
-            return False
+            return
         if entry.type != BrefType.INDIRECT:
-            return True
-        if chain is not None:
-            return has_elements(disks, chain, first, last)
-        block = disks[table.volume.hmp].block_at(entry.offset, entry.length)
-        return any(has_one_at(child, None) for child in entries_in(entry.type, block))
+            yield entry.key
+        elif chain is not None:
+            yield from element_keys(disks, chain, first, last)
+        else:
+            for child in entries_in(entry.type, disks[table.volume.hmp].block_at(entry.offset, entry.length)):
+                yield from keys_at(child, None)
 
-    entries = [*entries_in(table.bref.type, content_of(disks, table)), *map(StoredChain.entry, table.children.all())]
-    return any(has_one_at(entry, table.children.get(entry.key)) for entry in entries)
+    stored = entries_in(table.bref.type, content_of(disks, table))
+    for entry in {entry.key: entry for entry in (*stored, *map(StoredChain.entry, table.children.all()))}.values():
+        yield from keys_at(entry, table.children.get(entry.key))

@@ -178,3 +178,14 @@ def test_links_do_not_change_the_error_of_the_original(links):
         cluster.reconnect(2)
         with pytest.raises(NullDereference):
             cluster.lock_directory().create(b"new")
+
+
+def test_a_late_node_that_keeps_a_deleted_entry_does_not_count():
+    cases = uneven("delete", "snapshot")
+    assert not any(case.failure() for case in cases)
+    place = "hammer2_cluster.reference.calling:_snapshot_of_the_last_commit"
+    bug = Edit(
+        place, "on.tell(source, show_changed_table)", "on.tell(source, show_changed_table, slots=[*changed_tables])"
+    )
+    with injected(bug), pytest.raises(AssertionError, match="different content"):
+        cases[0].run()

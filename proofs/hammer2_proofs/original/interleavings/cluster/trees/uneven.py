@@ -95,6 +95,8 @@ def uneven_cases(seed: int) -> Iterator[UnevenCase]:
                 alike[kind, "and back"] = [[first, second, second, Change("create", place, str(Kind.BLOCK))]]
             elif is_free and second.verb in ("delete", "rename") and second.path == place:
                 alike.setdefault(kind, []).append([first, second])
+    for snapshot in (change for change in changes_of(draft) if change.verb == "snapshot" and change.path == (ROOT,)):
+        alike["a snapshot of a changed table"] = [[Change("delete", _FILE, 0), snapshot]]
     dice = Random(seed)  # noqa: S311 - a test must repeat its draws
     for commits in alike.values():
         for copied in (MASTERS[0], MASTERS[-1]):
