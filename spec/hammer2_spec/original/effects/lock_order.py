@@ -9,7 +9,7 @@ from collections.abc import Collection, Hashable, Iterator
 
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, owner_of
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag, ClusterFlag
+from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag
 
 
 def _is_table(chain: ChainView) -> bool:
@@ -30,8 +30,9 @@ def key_after(element: ChainView) -> int:
 def _path_of(chain: ChainView) -> Hashable:
     """Return a name that the copies of an element share. A block table stands for its directory."""
     chain = owner_of(chain)
-    key = None if chain.bref.flags & BrefFlag.PFSROOT else chain.bref.key  # that of a root differs between nodes
-    return chain.parent and _path_of(chain.parent), key, chain.bref.keybits, chain.bref.flags
+    if chain.parent is not None and owner_of(chain.parent).pmp is not chain.pmp:
+        return chain.pmp  # the root of a PFS has another key on each node
+    return chain.parent and _path_of(chain.parent), chain.bref.key, chain.bref.keybits
 
 
 def _is_on_a_later_node(chain: ChainView, other: ChainView) -> bool:

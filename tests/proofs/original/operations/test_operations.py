@@ -305,6 +305,29 @@ def test_another_client_may_delete_the_next_element_while_a_scan_waits_for_a_loc
         state.scan(by_key=False, nolock=False)
 
 
+def before_a_scan_of_two_entries_with_the_flag_of_a_root():
+    state = OperationsMachine()
+    state.begin(seed=0, world="two soft masters", bad=0)
+    state.open(shared=False)
+    state.create(key=34)
+    state.look_and_load_or_climb(climb=True)
+    state.open(shared=False)
+    state.create(key=54)
+    state.delete(then="move", key=30)
+    return state
+
+
+def test_the_order_of_locks_tells_entries_apart_that_have_the_flag_of_a_root():
+    state = before_a_scan_of_two_entries_with_the_flag_of_a_root()
+    state.scan(by_key=False, nolock=False)
+    state.teardown()
+
+    state = before_a_scan_of_two_entries_with_the_flag_of_a_root()
+    backwards = Edit("hammer2_cluster.original.searches:search_members", "readable(on, cparent)", "[1, 0]")
+    with injected(backwards), pytest.raises(Violation, match="slot order"):
+        state.scan(by_key=False, nolock=False)
+
+
 def test_a_soft_master_that_has_missed_a_write_is_neither_the_focus_nor_loaded():
     state = after_a_write_that_node_0_has_missed("two soft masters")
     state.client.resolve(state.child)
