@@ -5,7 +5,7 @@ it already holds, and that of a chain which it has created, need no wait. Locks 
 """
 
 from collections import Counter
-from collections.abc import Collection, Hashable, Iterator
+from collections.abc import Collection, Iterator
 
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, owner_of
 from hammer2_spec.original.effects.entry import Old
@@ -27,7 +27,7 @@ def key_after(element: ChainView) -> int:
     return element.bref.key + (1 << element.bref.keybits)
 
 
-def _path_of(chain: ChainView) -> Hashable:
+def _path_of(chain: ChainView) -> object:
     """Return a name that the copies of an element share. A block table stands for its directory."""
     chain = owner_of(chain)
     if chain.parent is not None and owner_of(chain.parent).pmp is not chain.pmp:
