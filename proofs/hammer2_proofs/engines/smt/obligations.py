@@ -113,6 +113,8 @@ class Obligation:
     """What it shows, if it bears the name of a property but may hold although that property is false."""
     z3_options: Z3Options = ()
     """They tune the search for a counterexample to the goal."""
+    z3_tactics: tuple[str, ...] = ()
+    """They rewrite the query before that search."""
     illustrate: Callable[[], str] | None = None
     """If it is refuted and has no program to run, looks for a failing run. Returns that, or an empty string."""
     inconclusive: str = ""
@@ -200,7 +202,9 @@ def _discharge(obligation: Obligation, solver: Solver, timeout: float) -> Result
     if obligation.goal is True:
         return result(Status.PROVED)
     question = [*obligation.hypotheses, negation(obligation.goal)]
-    tuned = partial(_ask_z3, options=obligation.z3_options) if solver == "z3" and obligation.z3_options else None
+    tuned = None
+    if solver == "z3" and (obligation.z3_options or obligation.z3_tactics):
+        tuned = partial(_ask_z3, options=obligation.z3_options, tactics=obligation.z3_tactics)
     found = _ask(solver, question, timeout, obligation.procedure or tuned)
     if callable(found) and obligation.refinement:  # the model may be spurious
         question += obligation.refinement
@@ -295,9 +299,9 @@ def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float, procedure:
         limit *= 2
 
 
-def _ask_z3(conditions: Sequence[Truth], timeout: float, options: Z3Options = ()) -> Found:
+def _ask_z3(conditions: Sequence[Truth], timeout: float, options: Z3Options = (), tactics: Sequence[str] = ()) -> Found:
     # On these goals SimpleSolver is several times faster than z3's default tactic.
-    solver = z3.SimpleSolver()
+    solver = z3.Then(*tactics, "smt").solver() if tactics else z3.SimpleSolver()
     solver.set("timeout", _milliseconds(timeout))
     solver.set("ctrl_c", False)
     for name, value in options:

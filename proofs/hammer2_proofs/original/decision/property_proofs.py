@@ -157,6 +157,9 @@ def _truth(value: Value) -> Truth:
 
 COUNTED: Final = (msynced_means_that_all_masters_are_at_the_quorum,)
 """MSYNCED compares two counts, so its property needs exact counting."""
+_COUNTING_OPTIONS: Final = (("relevancy", 0), ("arith.solver", 2))
+_COUNTING_TACTICS: Final = ("simplify", "lia2card")
+"""They turn sums of conditions into cardinality constraints, which need no arithmetic."""
 
 
 def obligations(prop: AnyProperty, semantics: Semantics, wanted: Wanted = anything) -> Iterator[Obligation]:
@@ -208,6 +211,7 @@ def _obligations(
             for obligation in exchanged:
                 yield replace(obligation, name=f"{name}: {obligation.name}", reproduce=reproduce, lemma="one step")
             return
+    is_counted = prop.holds in COUNTED
     for count in (0, MAXCLUSTER):
         for case in cases(prop, count):
             has_cases = len(cases(prop, count)) > 1
@@ -215,9 +219,12 @@ def _obligations(
             if count == 0 and _impossible(question(prop, semantics, 0, case).given):
                 continue  # the hypothesis excludes empty clusters
             if wanted(which):
-                asked = question(prop, semantics, count, case, None if prop.holds in COUNTED else Counts())
+                asked = question(prop, semantics, count, case, None if is_counted else Counts())
                 lemma = "one case" if has_cases else ""
-                yield Obligation(which, asked.given, asked.holds, reproduce, lemma=lemma, z3_options=MOSTLY_BOOLEAN)
+                options, tactics = (_COUNTING_OPTIONS, _COUNTING_TACTICS) if is_counted else (MOSTLY_BOOLEAN, ())
+                yield Obligation(
+                    which, asked.given, asked.holds, reproduce, lemma=lemma, z3_options=options, z3_tactics=tactics
+                )
 
 
 def all_properties(semantics: Semantics, wanted: Wanted) -> Iterator[Obligation]:
