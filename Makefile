@@ -13,7 +13,7 @@ INSTALL = $(WITH_BYTECODE) sh tools/environment.sh
 # Arguments may select any step or test, so they need everything.
 SCOPE_OF_ARGS = set -- $(ARGS); scope=$${1+development}
 
-.PHONY: help environment verify verify-all verify-deep verify-nightly test test-slow lint format pages regenerate docs fuzz fuzz-all bench lock clean
+.PHONY: help environment verify verify-quick verify-all verify-deep verify-nightly test test-slow lint format pages regenerate docs fuzz fuzz-all bench lock clean
 
 help:
 	@sed -n 's/^## \{0,1\}//p' Makefile
@@ -22,6 +22,11 @@ help:
 verify:
 	@$(SCOPE_OF_ARGS); $(INSTALL) $${scope:-original} $(PYTHON)
 	@set -- $(ARGS); [ $$# != 0 ] || set -- original; $(HAMMER2_CLUSTER) verify "$$@"
+
+## make verify-quick     only a sample of that, with which it also begins
+verify-quick:
+	@$(INSTALL) original $(PYTHON)
+	@$(HAMMER2_CLUSTER) verify original --quick $(ARGS)
 
 ## make verify-all       also upstream, the store and the second opinions
 verify-all:

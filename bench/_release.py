@@ -15,7 +15,7 @@ from pathlib import Path
 from bench import ROOT, Figure, not_compared
 from bench._process import Command, side_by_side
 
-COMMITS = {"0.2.0": "cda4b16", "0.6.0": "d5ebfae", "0.8.0": "60f7fa0"}
+COMMITS = {"0.2.0": "cda4b16", "0.6.0": "d5ebfae", "0.8.0": "60f7fa0", "0.9.0": "32d4cb0"}
 BASELINE = "0.6.0"
 """It stays when a new version is released, so that small losses cannot add up unnoticed."""
 MOST_TIMES_BASELINE = 1.2
@@ -37,6 +37,19 @@ def python_of(version: str) -> Command | None:
     for path in paths:
         compileall.compile_dir(path, quiet=1)
     return "env", f"PYTHONPATH={os.pathsep.join(paths)}", sys.executable
+
+
+def checkout_of(version: str) -> Path:
+    """Return a new checkout of a release, with its own tools installed."""
+    directory = Path(tempfile.mkdtemp())
+    atexit.register(shutil.rmtree, directory)
+    for command in (
+        ["git", "clone", "--quiet", "--no-checkout", str(ROOT), "."],
+        ["git", "checkout", "--quiet", COMMITS[version]],
+        ["make", "environment"],
+    ):
+        subprocess.run(command, cwd=directory, check=True)
+    return directory
 
 
 def pythons(version: str = BASELINE) -> list[Command]:

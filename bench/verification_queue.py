@@ -1,7 +1,8 @@
-"""`verify original` beside that of 0.8.0, and how well its pieces would fill more cores. It takes ten minutes."""
+"""`make verify`, `make verify-quick` and `make test` beside 0.9.0, and the pieces of the first. It takes 20 minutes."""
 
 import heapq
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -16,10 +17,10 @@ import psutil
 
 from bench import ROOT, Figure
 from bench._process import Command
-from bench._release import pythons
+from bench._release import checkout_of, pythons
 
-PEER = "0.8.0"
-PROOFS = ("quorum", "proofs", "properties", "votes")
+PEER = "0.9.0"
+QUICK_CHECKS_PASSED = "the quick checks have passed"
 SAMPLE_SECONDS = 0.2
 
 
@@ -31,8 +32,8 @@ class Measured(NamedTuple):
     """Of `verify` itself, which stores the results."""
     pieces: list[float]
     """Of each other process, in the order of their start."""
-    proofs_end: float
-    """The share of the wall time that had passed when the last proof ended."""
+    quick_end: float
+    """The share of the wall time that had passed when the quick checks ended."""
 
     @property
     def total(self) -> float:
@@ -43,7 +44,7 @@ class Measured(NamedTuple):
 def measure(python: Command) -> Measured:
     """Run `verify original`, and sample its processes. Raise CalledProcessError unless it passes."""
     used: dict[psutil.Process, float] = {}
-    started = proofs_end = time.monotonic()
+    started = quick_end = time.monotonic()
     with tempfile.TemporaryDirectory() as directory:
         log, report = Path(directory, "log"), Path(directory, "report.json")
         command = [*python, "-m", "hammer2_oracle", "verify", "original", "--jobs=1", f"--json={report}"]
@@ -54,14 +55,24 @@ def measure(python: Command) -> Measured:
                     for process in (verify, *verify.children(recursive=True)):
                         times = process.cpu_times()
                         used[process] = times.user + times.system
-                if not all(f"] {name}: " in log.read_text() for name in PROOFS):
-                    proofs_end = time.monotonic()
+                if QUICK_CHECKS_PASSED not in log.read_text():
+                    quick_end = time.monotonic()
                 time.sleep(SAMPLE_SECONDS)
         if child.returncode:
             raise subprocess.CalledProcessError(child.returncode, command, stderr=log.read_text())
         steps = {step["name"]: step["cpu_seconds"] for step in json.loads(report.read_text())["steps"]}
     own = used.pop(verify)
-    return Measured(steps, own, [*used.values()], (proofs_end - started) / (time.monotonic() - started))
+    return Measured(steps, own, [*used.values()], (quick_end - started) / (time.monotonic() - started))
+
+
+def _cpu_seconds_of(checkout: Path, target: str) -> float:
+    """Run a target of make. Raise CalledProcessError unless it passes."""
+    command = ["make", "-C", str(checkout), target]
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=sys.stderr) as child:
+        _, status, usage = os.wait4(child.pid, 0)
+    if status:
+        raise subprocess.CalledProcessError(os.waitstatus_to_exitcode(status), command)
+    return usage.ru_utime + usage.ru_stime
 
 
 def _duration(pieces: Sequence[float], cores: int) -> float:
@@ -85,6 +96,12 @@ def figures() -> Iterator[Figure]:
             if name in peer.steps:
                 yield Figure(f"{name} ({seconds:.0f} CPU-s) beside {PEER}", seconds / peer.steps[name], "times")
     yield Figure("the longest piece", 100 * max(present.pieces) / present.total, "% of the CPU", at_most=8)
-    yield Figure("the end of the proofs", 100 * present.proofs_end, "% of the run", at_most=33.3)
+    yield Figure("the end of the quick checks", 100 * present.quick_end, "% of the run", at_most=33.3)
     for cores in (4, 8, 16):
         yield Figure(f"on {cores} cores, computed", _duration([present.own, *present.pieces], cores), "s")
+    with ThreadPoolExecutor() as pool:
+        peer_tests = [pool.submit(_cpu_seconds_of, checkout_of(PEER), "test") for _ in peers]
+        quick, tests = (_cpu_seconds_of(ROOT, target) for target in ("verify-quick", "test"))
+    yield Figure(f"make verify-quick ({quick:.0f} CPU-s) beside verify", quick / present.total, "times", at_most=0.25)
+    for released in peer_tests:
+        yield Figure(f"make test ({tests:.0f} CPU-s) beside {PEER}", tests / released.result(), "times", at_most=0.35)

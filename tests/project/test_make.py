@@ -19,6 +19,7 @@ from tests.support.toolchain_kit import needs
 Make = Callable[..., subprocess.CompletedProcess[str]]
 TARGETS = [
     "verify",
+    "verify-quick",
     "verify-all",
     "verify-deep",
     "test",
@@ -101,6 +102,7 @@ def test_make_enables_bytecode_caching_despite_the_environment(
         (["fuzz-all", "MINUTES=3", "ARGS=--seed=2"], "<fuzz><--minutes><3><--seed=2>"),
         (["verify", 'ARGS=--json "a b"'], "<verify><--json><a b>"),
         (["verify"], "<verify><original>"),
+        (["verify-quick", "ARGS=--changed"], "<verify><original><--quick><--changed>"),
         (["verify-all"], "<verify>"),
     ],
 )
@@ -233,6 +235,7 @@ def test_a_dependency_change_updates_the_environment(commands: list[str], clone:
     [
         (["verify"], "original"),
         (["verify", "ARGS=--deep"], "development"),
+        (["verify-quick"], "original"),
         (["verify-all"], "commands"),
         (["fuzz"], "commands"),
         (["fuzz-all"], "commands"),

@@ -18,8 +18,9 @@ LONGEST_LINE: Final = 500
 class Message(StrEnum):
     """The first word of a line."""
 
-    SMALL_PIECE = auto()
-    LARGE_PIECE = auto()
+    SAMPLE_PIECE = auto()
+    OTHER_PIECE = auto()
+    SAMPLE_PASSED = auto()
     RELEASE = auto()
     FAILURE = auto()
 
@@ -42,11 +43,11 @@ class Connection:
         line = f"{message} {text}".encode(errors="backslashreplace")
         os.write(self._descriptor, line[:LONGEST_LINE] + b"\n")
 
-    def ask(self, *, is_small: bool) -> None:
+    def ask(self, *, is_in_sample: bool) -> None:
         """Ask for a job, unless a request is open."""
         if not self._has_asked:
             self._has_asked = True
-            self.send(Message.SMALL_PIECE if is_small else Message.LARGE_PIECE)
+            self.send(Message.SAMPLE_PIECE if is_in_sample else Message.OTHER_PIECE)
 
     def take(self) -> None:
         """Accept the job that was granted."""

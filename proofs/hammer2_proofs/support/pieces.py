@@ -1,15 +1,21 @@
-"""Run the independent pieces of a long check in parallel, with the output of a run that takes them in order."""
+"""Run the independent pieces of a long check in parallel, with the output of a run that takes them in order.
+
+The pieces of a search begin with its *sample*, which is all that it runs under ``--quick``.
+"""
 
 import signal
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, redirect_stderr, redirect_stdout
 from functools import partial
 from io import StringIO
+from math import ceil
+from random import Random
 from typing import Final, TypeVar
 
 from hammer2_proofs.support.broken_rule import BROKEN_RULE, NO_CRASH, first_frames, rule_broken_by
 from hammer2_proofs.support.isolation import Died
-from hammer2_proofs.support.jobs import announce_failure
+from hammer2_proofs.support.jobs import Message, announce_failure, connection
+from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.workers import in_workers
@@ -28,10 +34,17 @@ class NotPassed(Exception):
         self.status = status
 
 
+def drawn_and_rest(items: Sequence[Piece], one_in: int) -> tuple[list[Piece], list[Piece]]:
+    """Draw one in so many items, rounded up, with the default seed. Both lists keep the order of the items."""
+    drawn = set(Random(DEFAULT_SEED).sample(range(len(items)), ceil(len(items) / one_in)))  # noqa: S311 - no secret
+    rest = [item for position, item in enumerate(items) if position not in drawn]
+    return [items[position] for position in sorted(drawn)], rest
+
+
 def results_of(
-    check: Callable[[Piece], Result], pieces: Sequence[Piece], small: int = 0
+    check: Callable[[Piece], Result], pieces: Sequence[Piece], sampled: int = 0
 ) -> Generator[Result, None, None]:
-    """Print the output of each piece, and yield its result. `verify` gives priority to the first ``small`` pieces.
+    """Print the output of each piece, and yield its result. The first ``sampled`` pieces are the sample.
 
     Raises NotPassed for the first piece that raises anything, or is killed.
     """
@@ -42,12 +55,14 @@ def results_of(
         report = f"a piece is undecided: {death}, perhaps at a limit of memory or time"
         return "", NotPassed(report, ExitStatus.UNDECIDED)
 
-    outcomes = in_workers(partial(_with_output, check), pieces, None, lost, small)
+    outcomes = in_workers(partial(_with_output, check), pieces, None, lost, sampled)
     with progress_display("pieces", len(pieces)) as update, closing(outcomes):
-        for output, result in outcomes:
+        for ended, (output, result) in enumerate(outcomes, start=1):
             print(output, end="", flush=True)
             if isinstance(result, NotPassed):
                 raise result
+            if ended == sampled and (queue := connection()):
+                queue.send(Message.SAMPLE_PASSED)
             update(1)
             yield result
 

@@ -21,13 +21,13 @@ def in_workers(
     items: Iterable[Item],
     processes: int | None,
     if_died: Callable[[Died], Result] | None = None,
-    small: int = 0,
+    sampled: int = 0,
 ) -> Generator[Result, None, None]:
     """Yield the results in order. Each comes from a fresh fork, so a check cannot affect the next one.
 
     An item is taken only when a worker is free, so that a Draw can end the run. If a worker ends without a result,
     ``if_died`` supplies one, or else Died is raised. In a step of `verify`, its queue takes the place of ``processes``,
-    and gives priority to the first ``small`` items.
+    and gives priority to the first ``sampled`` items.
     """
     gc.freeze()  # a collection in a worker would copy every page
     processes = processes or usable_cores()
@@ -36,7 +36,7 @@ def in_workers(
     try:
         for number, item in enumerate(items):
             if queue:
-                queue.ask(is_small=number < small)
+                queue.ask(is_in_sample=number < sampled)
                 while not workers.wait(queue):
                     yield from workers.next_results()
                 queue.take()

@@ -8,7 +8,6 @@ import sys
 import tomllib
 from collections.abc import Sequence
 from dataclasses import replace
-from functools import partial
 from importlib.metadata import version
 from pathlib import Path
 from textwrap import fill
@@ -59,7 +58,7 @@ def _selection(
     if set(tier) <= set(steps):
         return []
     if SUBJECTS.keys().isdisjoint(names):
-        return [Restriction(f"only {len(steps)} of {len({*tier, *steps})} steps", " ".join(names) or "--quick")]
+        return [Restriction(f"only {len(steps)} of {len({*tier, *steps})} steps", " ".join(names))]
     if paths.INSTALLED:
         full_run = f"{NAME} verify --deep" if deep else f"{NAME} verify"
     else:
@@ -70,9 +69,18 @@ def _selection(
     return [Restriction(f"these are the main checks of {subjects}; `{full_run}` checks more")]
 
 
+def _sample(names: Sequence[str], asked: Sequence[Step], steps: Sequence[Step]) -> Restriction:
+    """Describe a run of the quick forms of the steps that were asked for."""
+    whole = sum(not step.is_sample for step in steps)
+    full_run = " ".join([NAME, "verify", *names])
+    if not paths.INSTALLED:
+        full_run = {(): "make verify-all", ("original",): "make verify"}.get(tuple(names), full_run)
+    return Restriction(f"only a sample of `{full_run}`, with {whole} of its {len(asked)} steps in full", "--quick")
+
+
 @click.command("verify")
 @click.argument("names", metavar="[SUBJECT|STEP]...", nargs=-1)
-@click.option("--quick", is_flag=True, help="Run a subset that takes about three CPU-minutes.")
+@click.option("--quick", is_flag=True, help="Run only the quickest steps, and a sample of the long searches.")
 @click.option("--changed", is_flag=True, help="Reuse the result of each step that has passed on its current inputs.")
 @click.option("--deep", is_flag=True, help="Add larger bounds and mutation testing.")
 @click.option("--nightly", is_flag=True, hidden=True, help="The released name of --deep.")
@@ -119,15 +127,15 @@ def verify(  # noqa: PLR0913 - one parameter per option
     if not listing:
         for path, start in (json_file, JSON_START), (junit, MARKUP_START), (html, MARKUP_START):
             empty_earlier_report(path, start)
-    if quick and (names or deep or nightly):
-        raise click.UsageError("--quick selects its own steps: leave out SUBJECT, STEP and --deep")
+    if quick and (set(names) - set(SUBJECTS) or deep or nightly):
+        raise click.UsageError("--quick selects its own steps: leave out STEP and --deep")
     if keep and paths.INSTALLED:
         raise click.UsageError("--keep needs a checkout of the project")
     if keep:
         _require_current_install()
     tier = level(deep=deep, nightly=nightly)
     asked = steps_for(names, tier, deep=deep or nightly) if names else tier
-    steps = [step for step in asked if step.quick or not quick]
+    steps = [step.quick_form for step in asked if step.quick_form] if quick else asked
     if listing:
         _list(steps, verbose=verbose)
         if not (names or quick) and (more := len(level()) - len(tier)):
@@ -152,11 +160,17 @@ def verify(  # noqa: PLR0913 - one parameter per option
     with connected(scheduler) as cluster:
         jobs = jobs or (sum(cluster.threads.values()) if cluster else queue.default_jobs(steps))
         run = runner.run_steps(steps, jobs, say, keep=keep, cluster=cluster, changed=changed, announce=announce)
-    selection = partial(_selection, names, tier, steps, deep=deep or nightly)
+
+    def selection(*, verbose: bool) -> list[Restriction]:
+        if quick:
+            return [_sample(names, asked, steps)]
+        return _selection(names, tier, steps, deep=deep or nightly, verbose=verbose)
+
     earlier = []
     if reused := sum(bool(result.reused) for result in run.results):
         earlier.append(Restriction(f"{reused} of {len(steps)} results are from earlier runs", "--changed"))
-    run = replace(run, left_out=[step for step in asked if step not in steps], chosen=selection(verbose=True) + earlier)
+    left_out = [step for step in asked if quick and not step.quick_form]
+    run = replace(run, left_out=left_out, chosen=selection(verbose=True) + earlier)
     if report == "-":
         click.echo(outputs.as_json(run), nl=False)
     else:

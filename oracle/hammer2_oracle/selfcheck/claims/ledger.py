@@ -51,6 +51,8 @@ TESTS_STEP: Final = "tests"
 """The verification step that runs every test of a claim."""
 FORMS: Final = ("", ".original", ".deep")
 """The endings of the records that count for a step. The share of ``verify original`` has all checks of claims."""
+SAMPLES: Final = (".sample", ".original.sample")
+"""The endings of the records of ``--quick``, which count only if they show a failure."""
 
 
 class Means(Enum):
@@ -335,7 +337,10 @@ class Evidence:
         self._records: dict[str, Record] = {}
         self._deep_passes: set[str] = set()
         for step in sorted({name.partition(".")[0] for name in latest}):
-            if results := [latest[step + form] for form in FORMS if step + form in latest]:
+            results = [latest[step + form] for form in FORMS if step + form in latest]
+            samples = (latest[step + form] for form in SAMPLES if step + form in latest)
+            results += [(record, True) for record, is_current in samples if is_current and record.outcome == "failed"]
+            if results:
                 self._steps[step] = max(results, key=_weight)
             for record, is_current in results:
                 self._records[_origin(step, record, is_current=is_current)] = record

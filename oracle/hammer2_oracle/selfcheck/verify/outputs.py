@@ -31,6 +31,7 @@ def as_json(run: Run) -> bytes:
             "kind": result.step.kind.name.lower(),
             "subject": result.step.subject.name.lower() if result.step.subject else None,
             "narrowed": result.step.is_narrowed,
+            "sample": result.step.is_sample,
             "command": result.step.shown,
             "status": result.status,
             "result": result.word,

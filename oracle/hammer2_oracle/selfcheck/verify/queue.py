@@ -57,19 +57,30 @@ class _Request:
     def rank(self) -> tuple[Stage, int, int]:
         """Only the first stage begins with its quickest step, for an early result."""
         cost = self.account.step.cpu_budget
-        return self.stage, self.account.granted, cost if self.stage is Stage.FIRST else -cost
+        return self.stage, self.account.granted, cost if self.stage is Stage.QUICK else -cost
 
 
 class JobQueue:
-    """Shares so many jobs among the steps. ``warn`` gets the first failure that a running step announces."""
+    """Shares so many jobs among the steps.
 
-    def __init__(self, steps: Sequence[Step], jobs: int, warn: Callable[[Step, str], object]) -> None:
+    ``warn`` gets the first failure that a running step announces, and ``note_sample`` a step whose sample has passed.
+    """
+
+    def __init__(
+        self,
+        steps: Sequence[Step],
+        jobs: int,
+        warn: Callable[[Step, str], object],
+        note_sample: Callable[[Step], object],
+    ) -> None:
         self._lock: Final = Lock()
         self._jobs: Final = jobs
         self._warn: Final = warn
+        self._note_sample: Final = note_sample
         self._accounts: Final = {step: _Account(step) for step in steps}
         self._requests: Final = {
-            step: _Request(account, step.stage, account.may_start.set) for step, account in self._accounts.items()
+            step: _Request(account, Stage.QUICK if step.sample else step.stage, account.may_start.set)
+            for step, account in self._accounts.items()
         }
         self._grant_free_jobs()
 
@@ -114,16 +125,17 @@ class JobQueue:
         with connection.makefile(encoding="utf-8", errors="replace", newline="\n") as lines:
             for line in lines:
                 message, _, text = line.rstrip("\n").partition(" ")
-                if message == Message.FAILURE and not has_warned:
-                    has_warned = True
-                    with suppress(OSError):  # the step needs its jobs even if nobody reads our output
+                with suppress(OSError):  # the step needs its jobs even if nobody reads our output
+                    if message == Message.FAILURE and not has_warned:
+                        has_warned = True
                         self._warn(step, text)
+                    elif message == Message.SAMPLE_PASSED:
+                        self._note_sample(step)
                 with self._lock:
                     if message == Message.RELEASE:
                         account.held -= 1
-                    elif message in (Message.SMALL_PIECE, Message.LARGE_PIECE):
-                        is_late = step.stage is Stage.SMALL and message == Message.LARGE_PIECE
-                        stage = Stage.LARGE if is_late else step.stage
+                    elif message in (Message.SAMPLE_PIECE, Message.OTHER_PIECE):
+                        stage = Stage.QUICK if step.sample and message == Message.SAMPLE_PIECE else step.stage
                         self._requests[step] = _Request(account, stage, lambda: connection.send(b"+"))
                     self._grant_free_jobs()
 

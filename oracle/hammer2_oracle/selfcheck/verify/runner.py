@@ -23,6 +23,7 @@ import click
 from hammer2_cluster.core.program import NAME
 from hammer2_oracle.selfcheck.verify import evidence, process
 from hammer2_oracle.selfcheck.verify.queue import JobQueue
+from hammer2_oracle.selfcheck.verify.quick_checks import QuickChecks
 from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import Restriction, is_most, restricted
@@ -76,7 +77,7 @@ class Run:
     def passed(self, name: str) -> bool:
         """Return whether the whole step of that name ran and passed."""
         steps = (result.step for result in self.results if result.status is ExitStatus.AGREE)
-        return any(step.name == name and not step.is_narrowed for step in steps)
+        return any(step.name == name and not (step.is_narrowed or step.is_sample) for step in steps)
 
 
 def run_steps(
@@ -102,7 +103,8 @@ def run_steps(
             if result := _reused(step, keep=keep):
                 done[step] = result
     runnable = [step for step in dict.fromkeys(steps) if not step.obstacle and step not in done]
-    queue = JobQueue(runnable, jobs, show_failure)
+    quick_checks = QuickChecks(runnable)
+    queue = JobQueue(runnable, jobs, show_failure, quick_checks.note_sample)
     repeated: list[Result] = []
     reused = len(done)
     announcing = Lock()
@@ -112,6 +114,7 @@ def run_steps(
         with announcing:
             done[step] = result
             announce(result, f"{len(done) - reused}/{len(runnable)}")
+            quick_checks.note_end(step, has_passed=result.status is ExitStatus.AGREE)
             update(1)
 
     def store(result: Result, before: Mapping[Path, object]) -> bool:

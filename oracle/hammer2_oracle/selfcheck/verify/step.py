@@ -47,12 +47,17 @@ class Subject(Enum):
 class Stage(IntEnum):
     """The order in which the steps and their pieces start."""
 
-    FIRST = auto()
-    """Cheap checks that show most bugs within seconds."""
+    QUICK = auto()
+    """The checks of ``--quick``, which show most bugs."""
     PROOFS = auto()
-    SMALL = auto()
-    """The small pieces of a search. Its other pieces wait for the last stage."""
-    LARGE = auto()
+    REST = auto()
+
+
+class Sample(NamedTuple):
+    """The pieces with which a long search begins. Its command runs only those if it gets ``--quick``."""
+
+    cpu_budget: int
+    about: str
 
 
 class Step(NamedTuple):
@@ -69,6 +74,7 @@ class Step(NamedTuple):
     needs: tuple[str, ...] = ()
     """Optional packages."""
     quick: bool = False
+    """Whether ``--quick`` runs all of it."""
     reusable: bool = True
     """False if it depends on the C compiler or on pages, which the hash of its inputs leaves out."""
     runs_tests: bool = False
@@ -78,16 +84,37 @@ class Step(NamedTuple):
     is_narrowed: bool = False
     """Whether this is only one subject's share of the step of that name."""
     needs_compiler: bool = False
-    stage: Stage = Stage.LARGE
     is_enlarged: bool = False
     """Whether this is the deep form of a standard step."""
+    sample: Sample | None = None
+    is_sample: bool = False
+    """Whether this is only the sample of the step of that name."""
+
+    @property
+    def quick_form(self) -> "Step | None":
+        """The step as ``--quick`` runs it: whole, as its sample, or not at all."""
+        if self.sample is None:
+            return self if self.quick else None
+        command = *self.command, "--quick"
+        cpu_budget, about = self.sample
+        return self._replace(
+            command=command, cpu_budget=cpu_budget, about=about, quick=True, sample=None, is_sample=True
+        )
+
+    @property
+    def stage(self) -> Stage:
+        """The stage of its pieces, apart from those of its sample."""
+        if self.quick:
+            return Stage.QUICK
+        return Stage.PROOFS if self.kind is Kind.PROVED else Stage.REST
 
     @property
     def record_name(self) -> str:
-        """The name of its stored result. A share, the whole step and its deep form do not replace each other."""
+        """The name of its stored result. The whole step and its other forms do not replace each other."""
         if self.is_enlarged:
             return f"{self.name}.deep"
-        return f"{self.name}.{self.subject.name.lower()}" if self.subject and self.is_narrowed else self.name
+        name = f"{self.name}.{self.subject.name.lower()}" if self.subject and self.is_narrowed else self.name
+        return f"{name}.sample" if self.is_sample else name
 
     @property
     def parts(self) -> list["Step"]:

@@ -14,7 +14,7 @@ from typing import Final
 import click
 
 from hammer2_oracle.selfcheck.verify.evidence import joined
-from hammer2_oracle.selfcheck.verify.step import Kind, Stage, Step, Subject
+from hammer2_oracle.selfcheck.verify.step import Kind, Sample, Step, Subject
 from hammer2_proofs.support.options import DEFAULT_SEED
 
 PYTEST: Final = ("python", "-m", "pytest", "-q")
@@ -57,7 +57,6 @@ STEPS: tuple[Step, ...] = (
         "The count of votes for a quorum meets its specification, for any number of nodes",
         quick=True,
         subject=Subject.ORIGINAL,
-        stage=Stage.FIRST,
     ),
     Step(
         "recorded-current",
@@ -67,7 +66,6 @@ STEPS: tuple[Step, ...] = (
         f"The reference agrees with {CURRENT_RECORDINGS:,} recordings of upstream",
         quick=True,
         subject=Subject.UPSTREAM,
-        stage=Stage.FIRST,
     ),
     Step(
         "recorded-real",
@@ -81,7 +79,6 @@ STEPS: tuple[Step, ...] = (
         "The reference predicts the recorded resyncs of the whole filesystem, and the disks that they leave",
         quick=True,
         subject=Subject.UPSTREAM,
-        stage=Stage.FIRST,
     ),
     Step(
         "recorded-original",
@@ -91,7 +88,6 @@ STEPS: tuple[Step, ...] = (
         f"The reference agrees with {ORIGINAL_RECORDINGS:,} recordings of the 2015 code",
         quick=True,
         subject=Subject.ORIGINAL,
-        stage=Stage.FIRST,
     ),
     Step(
         "survival",
@@ -101,7 +97,6 @@ STEPS: tuple[Step, ...] = (
         "The protocol keeps every acknowledged write while a majority of the masters' disks survives",
         ("cvc5",),
         subject=Subject.STORE,
-        stage=Stage.PROOFS,
     ),
     Step(
         "check-proofs",
@@ -111,7 +106,6 @@ STEPS: tuple[Step, ...] = (
         "In the reference, the repaired vote (cluster_check) has all its properties, for up to 8 nodes",
         quick=True,
         subject=Subject.UPSTREAM,
-        stage=Stage.PROOFS,
     ),
     Step(
         "c-example",
@@ -130,7 +124,6 @@ STEPS: tuple[Step, ...] = (
         "The choice of the copy to read (resolve) equals its specification, with any set of repairs",
         ("cvc5",),
         subject=Subject.ORIGINAL,
-        stage=Stage.PROOFS,
     ),
     Step(
         "properties",
@@ -139,7 +132,6 @@ STEPS: tuple[Step, ...] = (
         Kind.PROVED,
         "The repaired specification of resolve has all its properties, for up to 8 nodes",
         subject=Subject.ORIGINAL,
-        stage=Stage.PROOFS,
     ),
     Step(
         "votes",
@@ -149,7 +141,6 @@ STEPS: tuple[Step, ...] = (
         "The repaired operations vote and choose a copy as specified, and in a model the marks of repaired-3 keep "
         "every accepted write, for up to 8 nodes; that they take these steps in the right order is only tested",
         subject=Subject.ORIGINAL,
-        stage=Stage.PROOFS,
     ),
     Step(
         "contracts",
@@ -167,7 +158,7 @@ STEPS: tuple[Step, ...] = (
         "The invariants hold in every order of lock, modify, node failure and resync, with a model in place "
         "of the real commit and copy",
         subject=Subject.ORIGINAL,
-        stage=Stage.SMALL,
+        sample=Sample(15, "The invariants hold in a model of commit and copy, but only its small worlds were searched"),
     ),
     Step(
         "collect-interleavings",
@@ -217,8 +208,8 @@ STEPS: tuple[Step, ...] = (
         45,
         about="The repaired operations keep their contracts on small clusters; faults are injected in only 1 of 8 "
         "cases",
+        quick=True,
         subject=Subject.ORIGINAL,
-        stage=Stage.FIRST,
     ),
     Step(
         "late-nodes",
@@ -227,7 +218,7 @@ STEPS: tuple[Step, ...] = (
         about="The repaired operations keep their rules when nodes answer late, in the orders that a heuristic "
         "search picks",
         subject=Subject.ORIGINAL,
-        stage=Stage.SMALL,
+        sample=Sample(15, "The repaired operations keep their rules in a sample of the search with late nodes"),
     ),
     Step(
         "protocol",
@@ -270,7 +261,7 @@ STEPS: tuple[Step, ...] = (
         180,
         about="The reference's real commit and resync keep the invariants in a systematic test, which is no proof",
         subject=Subject.ORIGINAL,
-        stage=Stage.SMALL,
+        sample=Sample(80, "The reference's real commit and resync keep the invariants in a sample of their test"),
     ),
     Step(
         "interleavings-random",
@@ -341,7 +332,7 @@ def _standard(name: str) -> Step:
 
 def _larger(name: str, cpu_budget: int, command: tuple[str, ...]) -> Step:
     """Return the deep form of a standard step, whose command checks all that the standard one does."""
-    return _standard(name)._replace(command=command, cpu_budget=cpu_budget, quick=False, is_enlarged=True)
+    return _standard(name)._replace(command=command, cpu_budget=cpu_budget, quick=False, sample=None, is_enlarged=True)
 
 
 def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:
@@ -379,7 +370,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     _larger("every-small-configuration", 570, _module("original.decision.enumeration", "--deep"))._replace(
         about="resolve agrees with a naive version, for up to 4 nodes"
     ),
-    _larger("operations", 440, _module("original.operations"))._replace(
+    _larger("operations", 1200, _module("original.operations"))._replace(
         kind=Kind.EXPLORED, about="Repaired operations keep their contracts under any one fault"
     ),
     _larger("late-nodes", 1270, _module("original.operations.lateness", "--deep")),

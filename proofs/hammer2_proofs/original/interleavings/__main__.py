@@ -44,8 +44,9 @@ from hammer2_proofs.original.interleavings.parts import (
     Replay,
     Restarts,
     Trees,
-    pieces_of,
+    sample_and_rest,
 )
+from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 
@@ -113,18 +114,6 @@ def subject_of(part: Part) -> str | None:
     return "original"
 
 
-def is_small(part: Part) -> bool:
-    """Return whether a part takes only seconds. These show most bugs."""
-    match part:
-        case Explore(world):
-            return world in (World("MM"), *repairs.SMALL_WORLDS.values())
-        case Replay(_, depth):
-            return depth <= 1
-        case Absences(_, taken):
-            return taken in (Coverage.ONCE, Coverage.PARTS)
-    return part in (Interface.OUTCOMES, Interface.LOSSES)
-
-
 def summary(totals: Counter[str]) -> str:
     """Return the last line of a run that has passed."""
     results = []
@@ -167,8 +156,10 @@ def _totals_of(number: int, piece: Piece, *, deep: bool) -> Counter[str]:
     return totals
 
 
-def verify(*, deep: bool, only: int | None, subject: str | None = None, on: str | None = None) -> ExitStatus:
-    """Run the pieces of the parts, the small ones first, until one fails."""
+def verify(
+    *, deep: bool, only: int | None, subject: str | None = None, on: str | None = None, quick: bool = False
+) -> ExitStatus:
+    """Run the sample of the parts, and then their other pieces unless ``quick``, until one fails."""
     parts = dict(enumerate(DEEP if deep else STANDARD, start=1))
     if only is not None and only not in parts:
         raise click.BadParameter(f"the parts are 1 to {len(parts)}", param_hint="--part")
@@ -177,18 +168,21 @@ def verify(*, deep: bool, only: int | None, subject: str | None = None, on: str 
         for number, part in parts.items()
         if subject in (None, subject_of(part)) and on in (None, "cluster" if isinstance(part, OnCluster) else "model")
     ]
-    # A tour is one long piece, so it starts before the other large ones.
-    chosen.sort(key=lambda number: (not is_small(parts[number]), not isinstance(parts[number], Classes)))
-    pieces = [(number, piece) for number in (chosen if only is None else [only]) for piece in pieces_of(parts[number])]
-    small = sum(is_small(parts[number]) for number, _ in pieces)
+    chosen.sort(key=lambda number: not isinstance(parts[number], Classes))  # a tour is one long piece
+    split = {number: sample_and_rest(parts[number]) for number in (chosen if only is None else [only])}
+    sample = [(number, piece) for number, (pieces, _) in split.items() for piece in pieces]
+    rest = [] if quick else [(number, piece) for number, (_, pieces) in split.items() for piece in pieces]
+    if quick and not sample:
+        raise click.UsageError("the sample has no piece of these parts: leave out --quick")
     try:
-        totals = sum(results_of(lambda numbered: _totals_of(*numbered, deep=deep), pieces, small), Counter[str]())
+        results = results_of(lambda numbered: _totals_of(*numbered, deep=deep), sample + rest, len(sample))
+        totals = sum(results, Counter[str]())
     except NotPassed as failure:
         print(failure)
         return failure.status
     for kind, called in _called(totals).items():
         print(f"model: {kind} searches call {coverage.described(called)}")
-    print(summary(totals))
+    print(f"only a sample, seed {DEFAULT_SEED}: {summary(totals)}" if quick else summary(totals))
     return ExitStatus.AGREE
 
 
@@ -198,13 +192,21 @@ def verify(*, deep: bool, only: int | None, subject: str | None = None, on: str 
 @click.option("--subject", type=click.Choice(["original", "store"]), help="Run only the parts of this subject.")
 @click.option("--on", type=click.Choice(["model", "cluster"]), help="Search only the model, or the real cluster.")
 @click.option("--write-repairs", is_flag=True, help="Store a shortest trace for each missing repair instead.")
-def main(deep: bool, part: int | None, write_repairs: bool, subject: str | None = None, on: str | None = None) -> None:
+@click.option("--quick", is_flag=True, help="Run only the sample with which every run begins.")
+def main(
+    deep: bool,
+    part: int | None,
+    write_repairs: bool,
+    subject: str | None = None,
+    on: str | None = None,
+    quick: bool = False,
+) -> None:
     """Exit with status 1 at the first part that fails."""
     try:
         if write_repairs:
             repairs.store()
         else:
-            sys.exit(verify(deep=deep, only=part, subject=subject, on=on))
+            sys.exit(verify(deep=deep, only=part, subject=subject, on=on, quick=quick))
     except KeyboardInterrupt:
         print("interleavings: interrupted")
         sys.exit(ExitStatus.UNDECIDED)

@@ -30,9 +30,17 @@ from hammer2_proofs.original.interleavings.fixed_point import compare_without_re
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_proofs.support.pieces import NotPassed
+from hammer2_proofs.support.pieces import NotPassed, drawn_and_rest
 
 RUNS_OF_A_PIECE: Final = 100
+ONE_IN: Final = 10
+"""The sample has one in so many runs of a list, but all outcomes and losses, and every fifth single change."""
+WORLDS_OF_THE_SAMPLE: Final = (
+    World("MM"),
+    *repairs.SMALL_WORLDS.values(),
+    World("MMS", clients=1, writes=3, faults=1, merges=True),
+)
+"""Each takes only seconds."""
 
 
 class Explore(NamedTuple):
@@ -227,15 +235,36 @@ Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
 Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs | Classes | AllRules
 
 
-def pieces_of(part: Part) -> list[Piece]:
-    """Split a part. A fixed point and a tour of the classes are one search each."""
-    if isinstance(part, Replay) and part.depth > 1:
-        return [Replay([prepared], part.depth) for prepared in part.states]
-    if not isinstance(part, Restarts | Absences | Trees | Interface):
-        return [part]
+def sample_and_rest(part: Part) -> tuple[list[Piece], list[Piece]]:
+    """Split a part into the pieces of ``--quick`` and the others. A fixed point and a tour are one search each."""
+    match part:
+        case Explore(world) if world in WORLDS_OF_THE_SAMPLE:
+            return [part], []
+        case Replay(states, depth) if depth > 1:
+            return [], [Replay([prepared], depth) for prepared in states]
+        case Replay(states, depth):
+            drawn, rest = drawn_and_rest(states, ONE_IN)
+            return [Replay(drawn, depth)], [Replay(rest, depth)]
+        case Restarts() | Absences() | Trees() | Interface():
+            return _split_runs(part)
+    return [], [part]
+
+
+def _split_runs(part: Restarts | Absences | Trees | Interface) -> tuple[list[Piece], list[Piece]]:
     title, total, runs = part.runs()
-    pieces: list[Piece] = []
-    for start in range(0, len(runs), RUNS_OF_A_PIECE):
-        end = min(start + RUNS_OF_A_PIECE, len(runs))
-        pieces.append(Runs(f"{title}, runs {start + 1:,} to {end:,} of {len(runs):,}", total, runs[start:end]))
-    return pieces
+    if part in (Interface.OUTCOMES, Interface.LOSSES):
+        sample, rest = [*runs], []
+    elif part is Trees.SINGLE:
+        sample, rest = [*runs[::5]], [run for position, run in enumerate(runs) if position % 5]
+    else:
+        sample, rest = drawn_and_rest(runs, ONE_IN)
+    ordered = sample + rest
+
+    def pieces(first: int, last: int) -> list[Piece]:
+        spans = ((start, min(start + RUNS_OF_A_PIECE, last)) for start in range(first, last, RUNS_OF_A_PIECE))
+        return [
+            Runs(f"{title}, runs {start + 1:,} to {end:,} of {len(runs):,}", total, ordered[start:end])
+            for start, end in spans
+        ]
+
+    return pieces(0, len(sample)), pieces(len(sample), len(runs))

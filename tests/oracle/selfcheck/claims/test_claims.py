@@ -453,13 +453,21 @@ def test_the_verdict_follows_each_main_checker(step):
     assert run().exit_code == Status.DIFFER
 
 
-@pytest.mark.parametrize("form", [".original", ".deep"])
+@pytest.mark.parametrize("form", [".original", ".deep", ".sample", ".original.sample"])
 def test_a_later_pass_does_not_hide_the_failure_of_another_form_on_the_same_sources(form):
     store_step_result(f"properties{form}", "failed", date="2026-01-01")
     store_step_result("properties", date="2026-01-02")
     assert Evidence().of(PROVED) is Outcome.FAILED
     store_step_result(f"properties{form}", "failed", sources="others")
     assert Evidence().of(PROVED) is Outcome.PASSED
+
+
+@pytest.mark.parametrize("form", [".sample", ".original.sample"])
+def test_the_pass_of_a_sample_is_no_evidence(form):
+    store_step_result(f"properties{form}", date="2026-01-02")
+    assert Evidence().of(PROVED) is Outcome.NOT_RUN
+    store_step_result("properties", sources="others", date="2026-01-01")
+    assert Evidence().of(PROVED) is Outcome.STALE
 
 
 def test_each_check_has_the_strength_of_its_step():

@@ -10,7 +10,7 @@ from textwrap import dedent, indent
 import pytest
 
 from hammer2_oracle.selfcheck.verify import queue, runner
-from hammer2_oracle.selfcheck.verify.step import Stage, Step
+from hammer2_oracle.selfcheck.verify.step import Kind, Sample, Step
 from hammer2_oracle.selfcheck.verify.steps import level
 from hammer2_oracle.selfcheck.verify.subjects import steps_for
 from hammer2_oracle.terminal.status import ExitStatus
@@ -37,7 +37,7 @@ def check(piece):
 
 try:
     for _ in range({rounds}):
-        print(list(results_of(check, range({count}), small={small})))
+        print(list(results_of(check, range({count}), sampled={sampled})))
 except NotPassed as failure:
     print(failure)
     raise SystemExit(failure.status)
@@ -53,14 +53,14 @@ def scratch(tmp_path, monkeypatch):
     LOG.touch()
 
 
-def in_pieces(name, body, count, small=0, rounds=1):
-    program = PROGRAM.format(body=indent(dedent(body), "    "), count=count, small=small, rounds=rounds)
-    return Step(name, ("python", "-c", program), 60, stage=Stage.SMALL, reusable=False)
+def in_pieces(name, body, count, sampled=0, rounds=1):
+    program = PROGRAM.format(body=indent(dedent(body), "    "), count=count, sampled=sampled, rounds=rounds)
+    return Step(name, ("python", "-c", program), 60, sample=Sample(1, "") if sampled else None, reusable=False)
 
 
-def whole(name, stage, cpu_budget=60):
+def whole(name, cpu_budget=60, **fields):
     program = f"open('log', 'a').write('{name} ')"
-    return Step(name, ("python", "-c", program), cpu_budget, stage=stage, reusable=False)
+    return Step(name, ("python", "-c", program), cpu_budget, reusable=False, **fields)
 
 
 @pytest.mark.parametrize(("steps", "jobs"), [(1, 4), (3, 1), (3, 2), (2, 5)])
@@ -72,17 +72,43 @@ def test_the_pieces_use_all_jobs_and_no_more(steps, jobs):
     assert [(result.status, result.output) for result in run.results] == [(ExitStatus.AGREE, expected)] * steps
 
 
-def test_the_small_pieces_of_all_searches_follow_the_proofs_and_precede_all_large_ones():
+def test_the_quick_checks_precede_the_proofs_and_those_precede_the_rest():
     steps = [
-        whole("other", Stage.LARGE),
-        *(in_pieces(name, f"log(f'{name}{{piece}}')", 3, small=2) for name in "ab"),
-        whole("short-proof", Stage.PROOFS, 1),
-        whole("long-proof", Stage.PROOFS),
-        whole("recordings", Stage.FIRST),
-        whole("quickest", Stage.FIRST, 1),
+        whole("other"),
+        *(in_pieces(name, f"log(f'{name}{{piece}}')", 3, sampled=2) for name in "ab"),
+        whole("short-proof", 1, kind=Kind.PROVED),
+        whole("long-proof", kind=Kind.PROVED),
+        whole("recordings", 2, quick=True),
+        whole("quickest", 1, quick=True),
     ]
     runner.run_steps(steps, 1)
-    assert LOG.read_text() == "quickest recordings long-proof short-proof a0 b0 a1 b1 other a2 b2 "
+    assert LOG.read_text() == "quickest recordings a0 b0 a1 b1 long-proof short-proof other a2 b2 "
+
+
+def test_a_run_says_once_that_the_quick_checks_have_passed_while_it_goes_on(monkeypatch):
+    def note(line, **_):
+        if "quick checks" in line:
+            LOG.write_text(f"{LOG.read_text()}passed ")
+
+    monkeypatch.setattr(runner.click, "echo", note)
+    search = in_pieces("search", "piece < 2 or wait_for('passed'); log(str(piece))", 3, sampled=2)
+    assert runner.run_steps([search, whole("recordings", 1, quick=True)], 1).status is ExitStatus.AGREE
+    assert LOG.read_text() == "recordings 0 1 passed 2 "
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        [in_pieces("fails", "assert piece != 1", 3, sampled=2), whole("other")],
+        [Step("fails", ("python", "-c", "exit(1)"), 1, quick=True), in_pieces("search", "pass", 3, sampled=2)],
+        [whole("is-all", quick=True), in_pieces("sample", "pass", 2, sampled=2).quick_form],
+        [whole("is-not-quick"), whole("other")],
+    ],
+    ids=["a sample fails", "a quick step fails", "nothing follows", "nothing is quick"],
+)
+def test_a_run_says_nothing_about_the_quick_checks(steps, capsys):
+    runner.run_steps(steps, 1)
+    assert "quick checks" not in capsys.readouterr().err
 
 
 def test_a_failure_is_shown_at_once_and_the_first_one_in_order_is_the_result(monkeypatch, capsys):
@@ -129,7 +155,7 @@ def test_an_interrupt_ends_running_pieces_and_waiting_steps():
         time.sleep(60)
         log("survived")
     """
-    run = runner.run_steps([in_pieces("a", body, 3, small=3), in_pieces("b", body, 3), whole("last", Stage.LARGE)], 1)
+    run = runner.run_steps([in_pieces("a", body, 3, sampled=3), in_pieces("b", body, 3, sampled=1), whole("last")], 1)
     assert ([result.status for result in run.results], len(run.not_run)) == ([ExitStatus.UNDECIDED] * 2, 1)
     with LOG.open() as log:
         fcntl.flock(log, fcntl.LOCK_EX)

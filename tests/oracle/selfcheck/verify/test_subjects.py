@@ -95,3 +95,23 @@ def test_the_pass_of_a_share_is_not_reused_for_the_whole_step(verify):
 def test_a_claim_counts_only_the_share_that_checks_it(verify, subject, outcome):
     verify(subject)
     assert ledger.Evidence().of(ledger.Check(ledger.Means.PATHS, "locking.lock", "", "contracts")) is outcome
+
+
+@pytest.mark.parametrize("subjects", [[], ["original"]])
+def test_the_pass_of_a_sample_is_reused_only_for_the_sample(verify, subjects):
+    searches = {"interleavings", "real-cluster", "late-nodes"}
+
+    def names(field, *options):
+        return {step["name"] for step in json.loads(verify("--json", *subjects, *options))["steps"] if step[field]}
+
+    assert names("sample", "--quick") == searches
+    assert names("reused", "--quick", "--changed") >= searches
+    reused = names("reused", "--changed")
+    assert reused >= {"quorum", "recorded-original", "operations"}
+    assert reused.isdisjoint(searches)
+
+
+def test_the_last_line_of_a_quick_run_says_that_it_is_a_sample(verify):
+    last = verify("original", "--quick").splitlines()[-1]
+    assert last.startswith("passed with restrictions")
+    assert "sample" in last

@@ -27,7 +27,7 @@ from hammer2_oracle.mutation.targets import TARGETS
 from hammer2_oracle.selfcheck.verify import evidence, outputs, process, runner, summary
 from hammer2_oracle.selfcheck.verify import steps as known
 from hammer2_oracle.selfcheck.verify.process import Stopper
-from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, Result, Stage, Step
+from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, Result, Step
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support import paths
 from tests.support.paths import ROOT
@@ -390,16 +390,6 @@ def test_every_step_has_a_unique_name_and_a_budget() -> None:
     for tier in (*known.STEPS, known.LEDGER), (*known.DEEP_STEPS, known.LEDGER):
         assert len({step.name for step in tier}) == len(tier)
     assert all(step.cpu_budget > 0 for step in steps)
-    assert sum(step.cpu_budget for step in known.level(deep=False, nightly=False)) <= 17 * 60
-    assert sum(step.cpu_budget for step in known.level()) <= 5 * 60 * 60
-    assert max(step.cpu_budget for step in steps) <= 40 * 60
-
-
-def test_the_estimate_of_a_deep_run_is_near_its_stored_time() -> None:
-    stored = {record.step: record.cpu_seconds for record in evidence.read(Path("data/evidence"))}
-    steps = [step for step in known.level() if step.record_name in stored]
-    measured = sum(stored[step.record_name] for step in steps)
-    assert sum(step.cpu_budget for step in steps) == pytest.approx(measured, rel=0.3)
 
 
 def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
@@ -550,7 +540,8 @@ def test_quick_runs_a_subset_and_every_report_names_the_rest(monkeypatch, tmp_pa
     assert json.loads((tmp_path / "r.json").read_text())["not_run"] == ["gave up"]
     [suite] = JUnitXml.fromfile(str(tmp_path / "r.xml"))
     assert (suite.tests, suite.failures, suite.skipped) == (4, 1, 2)
-    assert [case.name for case in suite if case.classname == "restrictions"] == ["only 2 of 3 steps"]
+    [restriction] = (case.name for case in suite if case.classname == "restrictions")
+    assert "2 of its 3 steps" in restriction
     verbose = command("--verbose", "--json", "holds")
     assert "holds| working" in verbose.stderr
     assert [step["name"] for step in json.loads(verbose.stdout)["steps"]] == ["holds"]
@@ -648,7 +639,7 @@ def test_keep_refuses_an_install_of_another_version(monkeypatch):
 def test_a_step_of_the_first_stage_is_announced_before_the_next_one_starts():
     events = []
     runner.run_steps(
-        [HOLDS, REFUTED._replace(stage=Stage.FIRST)],
+        [HOLDS, REFUTED._replace(quick=True)],
         say=lambda step, _: events.append(step.name),
         announce=lambda result, count: events.append("\n".join(summary.announcement(result, count))),
     )

@@ -11,11 +11,11 @@ from tests.support.paths import ROOT
 
 STEP = """
 from collections import Counter
-from hammer2_proofs.original.interleavings.__main__ import STANDARD, OnCluster, pieces_of, subject_of
+from hammer2_proofs.original.interleavings.__main__ import STANDARD, OnCluster, sample_and_rest, subject_of
 
 for part in STANDARD:
     if isinstance(part, OnCluster) and subject_of(part) == "original":
-        for piece in pieces_of(part):
+        for piece in sum(sample_and_rest(part), []):
             piece.run(Counter())
 """
 FOLDERS = ("reference", "runners", "store/replication")

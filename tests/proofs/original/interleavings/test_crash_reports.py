@@ -37,9 +37,9 @@ def crashing_commit(monkeypatch):
 @pytest.mark.usefixtures("crashing_commit")
 @pytest.mark.parametrize("kind", [command.Replay, command.Absences, command.Classes, command.Trees, command.Interface])
 def test_a_part_on_the_real_cluster(kind):
-    pieces = command.pieces_of(next(part for part in command.STANDARD if isinstance(part, kind)))
+    sample, rest = command.sample_and_rest(next(part for part in command.STANDARD if isinstance(part, kind)))
     with pytest.raises(command.NotPassed) as refuted:
-        pieces[0].run(Counter())
+        (sample + rest)[0].run(Counter())
     assert "in first_fault" in str(refuted.value)
     assert "in later_fault" not in str(refuted.value)
 

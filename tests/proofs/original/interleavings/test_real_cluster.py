@@ -125,7 +125,10 @@ def test_only_the_sequences_of_basic_steps_are_left_to_the_search_of_the_classes
     assert (lost_write.search(1).runs, lost_write._replace(name="another").search(1).runs) == (3, 8)
 
 
-@pytest.mark.parametrize("count", [1, 100, 101, 250])
-def test_the_pieces_of_a_part_have_each_run_once(monkeypatch, count):
+@pytest.mark.parametrize("part", [*parts.Trees])
+@pytest.mark.parametrize("count", [1, 100, 101, 1250])
+def test_the_sample_and_the_rest_of_a_part_have_each_run_once(monkeypatch, part, count):
     monkeypatch.setattr(parts.Trees, "runs", lambda _: parts.Runs("", "trees", range(count)))
-    assert [run for piece in parts.pieces_of(parts.Trees.SINGLE) for run in piece.runs] == [*range(count)]
+    sample, rest = ([run for piece in pieces for run in piece.runs] for pieces in parts.sample_and_rest(part))
+    assert sorted(sample + rest) == [*range(count)]
+    assert count / 10 <= len(sample) < count / 5 + 1

@@ -1,6 +1,7 @@
 """The search for late nodes: each of its rules can fail, and its output says what was searched."""
 
 import shlex
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -9,6 +10,7 @@ from click.testing import CliRunner
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_proofs.original.operations.judge import Violation
+from hammer2_proofs.original.operations.lateness import __main__ as command
 from hammer2_proofs.original.operations.lateness.__main__ import main
 from hammer2_proofs.original.operations.lateness.late_programs import BOUNDED_SCAN, LATE_PROGRAMS, RETRY
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Slow
@@ -199,3 +201,22 @@ def test_each_heuristic_only_saves_runs(heuristic):
     with_it, without = ([*search(size._replace(**{heuristic: is_on}), programs)] for is_on in (True, False))
     assert len(with_it) < len(without)
     assert not [result.story for result in without if result.violation]
+
+
+def test_a_search_begins_with_the_sample_and_has_each_size_once(monkeypatch):
+    def sizes_of(*options):
+        searched = []
+        monkeypatch.setattr(command, "results_of", lambda _, sizes, sampled: searched_in(sizes, sampled, searched))
+        result = CliRunner().invoke(main, options)
+        assert result.exit_code == 0, result.output
+        assert ("sample" in result.stdout.splitlines()[-1]) == ("--quick" in options)
+        return searched
+
+    def searched_in(sizes, sampled, searched):
+        searched += sizes[:sampled], sizes[sampled:]
+        return (command.Searched(1, {}) for _ in sizes)
+
+    sample, rest = sizes_of()
+    assert Counter(sample + rest) == Counter(DEFAULT)
+    assert sizes_of("--quick") == [sample, []]
+    assert "two masters" in {size.name for size in sample}

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from functools import partial
-from itertools import groupby, takewhile
+from itertools import groupby
 from typing import Final, NamedTuple
 
 import click
@@ -21,7 +21,8 @@ from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGR
 from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Faults, Result, Size, search
 from hammer2_proofs.original.operations.lateness.sequential import Program
-from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
+from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT, SAMPLE
+from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
@@ -90,15 +91,20 @@ def search_size(size: Size, programs: Mapping[str, Program], *, deep: bool, keep
     return Searched(runs, reports)
 
 
-def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool, keep_going: bool) -> ExitStatus:
-    """Search each size as a piece, until a rule is violated."""
+def verify(
+    sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool, keep_going: bool, quick: bool = False
+) -> ExitStatus:
+    """Search the sizes of the sample, and then the others unless ``quick``, until a rule is violated."""
     began = cpu_seconds()
     total = 0
     violated: set[tuple[str, str]] = set()
     check = partial(search_size, programs=programs, deep=deep, keep_going=keep_going)
-    without_faults = [*takewhile(lambda size: not size.faults, sizes)]
+    sample = [size for size in sizes if size in SAMPLE]
+    if quick and not sample:
+        raise click.UsageError("the sample has no size of this world: leave out --quick")
+    sizes = sample if quick else sample + [size for size in sizes if size not in SAMPLE]
     try:
-        with closing(results_of(check, sizes, small=len(without_faults))) as results:
+        with closing(results_of(check, sizes, len(sample))) as results:
             for bounds, group in groupby(sizes, bounds_of):
                 runs = {}
                 for size in group:
@@ -114,8 +120,9 @@ def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool
         print(failure)
         return failure.status
     print("Heuristic reductions of every size:", *REDUCTIONS, sep="\n  ")
+    restriction = f"only a sample, seed {DEFAULT_SEED}: " if quick else ""
     print(
-        f"late nodes, repaired-3: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
+        f"{restriction}late nodes, repaired-3: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
         f"programs: {len(programs)}, "
         f"worlds: {len({size.name for size in sizes})}; {cpu_seconds() - began:.0f} CPU-seconds"
     )
@@ -127,7 +134,8 @@ def verify(sizes: Sequence[Size], programs: Mapping[str, Program], *, deep: bool
 @click.option("--world", help="Search only the sizes of this world.")
 @click.option("--program", help="Run only this program.")
 @click.option("--keep-going", is_flag=True, help="Show the first counterexample for each rule and operation.")
-def main(deep: bool, world: str | None, program: str | None, keep_going: bool) -> None:
+@click.option("--quick", is_flag=True, help="Search only the sample with which every run begins.")
+def main(deep: bool, world: str | None, program: str | None, keep_going: bool, quick: bool = False) -> None:
     """Exit with status 1 if a rule is violated."""
     every = DEEP if deep else DEFAULT
     sizes = [size for size in every if world in (None, size.name)]
@@ -140,7 +148,7 @@ def main(deep: bool, world: str | None, program: str | None, keep_going: bool) -
         raise click.BadParameter(f"the programs are: {'; '.join(LATE_PROGRAMS)}", param_hint="--program")
     try:
         programs = LATE_PROGRAMS if program is None else {program: LATE_PROGRAMS[program]}
-        sys.exit(verify(sizes, programs, deep=deep, keep_going=keep_going))
+        sys.exit(verify(sizes, programs, deep=deep, keep_going=keep_going, quick=quick))
     except KeyboardInterrupt:
         print("late nodes: interrupted")
         sys.exit(ExitStatus.UNDECIDED)

@@ -6,6 +6,7 @@ from hammer2_proofs.original.operations.lateness.late_programs import BOUNDED_SC
 from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import Faults, Size
 from hammer2_proofs.original.operations.lateness.worlds import UNEVEN
+from hammer2_proofs.support.pieces import drawn_and_rest
 
 ONE_OF_EACH_KIND: Final = (
     "three masters, the last lacks a key",
@@ -20,14 +21,16 @@ ONE_OF_EACH_KIND: Final = (
 )
 """The uneven worlds of the default search."""
 
+_UNEVEN_SIZES: Final = [Size(name, calls=2) for name in ONE_OF_EACH_KIND]
+_TWO_MASTERS: Final = Size("two masters", calls=1, faults=2, whole_clusters=True)  # every node may fail
 _TWO_BAD_BLOCKS: Final = Size("three masters", calls=2, faults=2, kinds=Faults.BAD_ANSWERS, alike_faults=False)
 _SCAN: Final = _TWO_BAD_BLOCKS._replace(name="three masters with three keys", program=BOUNDED_SCAN)
 _RETRY: Final = Size("three masters", calls=1, faults=2, kinds=Faults.DISCONNECTS, program=RETRY)
 
 DEFAULT: Final = (
     Size("three masters", calls=3, paces=tuple(Pace)),
-    *(Size(name, calls=2) for name in ONE_OF_EACH_KIND),
-    Size("two masters", calls=1, faults=2, whole_clusters=True),  # every node may fail
+    *_UNEVEN_SIZES,
+    _TWO_MASTERS,
     Size("three masters", calls=2, faults=1),
     Size("three masters", calls=1, faults=1, kinds=Faults.CANCELLATIONS, whole_clusters=True),
     Size("three masters of which none agree", calls=1, faults=1, kinds=Faults.DISCONNECTS),
@@ -47,6 +50,8 @@ DEFAULT: Final = (
     _RETRY,
     _RETRY._replace(as_in_the_store=True),
 )
+SAMPLE: Final = (_TWO_MASTERS, *drawn_and_rest(_UNEVEN_SIZES, one_in=5)[0])
+"""The sizes with which every search begins, and all that ``--quick`` searches."""
 DEEP: Final = (
     *DEFAULT,
     _SCAN._replace(episodes=2, as_in_the_store=True),
