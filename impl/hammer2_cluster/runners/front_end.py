@@ -295,7 +295,7 @@ class FrontEnd:
             if is_last_reference:
                 cluster.array[slot].chain = None
 
-        self._send(cluster, let_go, range(len(cluster.array)), False, (), None)
+        self._send(cluster, let_go, range(len(cluster.array)), False, (), None, is_release=True)
         if unlocks:
             cluster.flags &= ~ClusterFlag.LOCKED
             forget_decision(self, cluster)
@@ -329,6 +329,8 @@ class FrontEnd:
         even_empty: bool,
         uncertain: tuple[Cluster, ...],
         question: _Question[Any] | None,
+        *,
+        is_release: bool = False,
     ) -> None:
         """Queue a step at the node of each slot, and count its answer as outstanding in the ``uncertain`` clusters."""
         self._remember(cluster, *uncertain)
@@ -342,6 +344,7 @@ class FrontEnd:
                 errand = Errand(
                     self.me, number, slot, step, cluster, even_empty, uncertain, question, self._times_lost[number]
                 )
+                errand.is_release = is_release
                 node = self._nodes.nodes[number]
                 accepted = node.accept(errand)
                 has_unseen_disconnect = node.times_lost != self._times_lost[number]

@@ -99,6 +99,8 @@ class Errand:
     """The fan-out that awaits the answer, if any."""
     times_lost: int = 0
     """The node's disconnect count as the client knew it. It identifies the mount that the slots refer to."""
+    is_release: bool = False
+    """Whether it is part of a release of all that an operation holds, which is sent at once, however large."""
     performed: bool = False
     """Whether the step ran. It is skipped if its slot is empty."""
     answer: Any = None
@@ -159,11 +161,17 @@ class Node:
     def accept(self, errand: Errand) -> bool:
         """Queue a step. Return False if the node is disconnected, was remounted since, or has a full queue."""
         with self.mutex:
-            if not self.connected or errand.times_lost != self.times_lost or self.owes >= self.limit:
+            if not self.connected or errand.times_lost != self.times_lost:
+                return False
+            if not errand.is_release and self._is_full():
                 return False
             self._queue.append(errand)
         self.wake()
         return True
+
+    def _is_full(self) -> bool:
+        """A release does not count, because its size says nothing about the node's speed."""
+        return self.owes >= self.limit and self.owes - sum(errand.is_release for errand in self._queue) >= self.limit
 
     @property
     def owes(self) -> int:

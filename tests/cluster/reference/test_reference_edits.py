@@ -10,6 +10,7 @@ from icontract import ViolationError
 
 from hammer2_cluster.reference import ReferenceCluster
 from hammer2_cluster.reference import operations as op
+from hammer2_cluster.runners.node import QUEUE_LIMIT
 from hammer2_cluster.store.tree.inode_data import OP_FLAGS_AT, REGULAR_FILE
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FILE,
@@ -350,3 +351,17 @@ def test_a_call_costs_no_more_late_in_a_long_lock(cluster, change):
         first = calls_made_by(rounds)
         rounds()
         assert calls_made_by(rounds) < 1.03 * first
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shared", [False, True])
+def test_an_unlock_releases_more_clusters_than_a_queue_has_room_for(cluster, shared):
+    flags = op.Lookup.SHARED if shared else 0
+    with cluster.lock_directory(shared=shared) as directory:
+        if not shared:
+            directory.modify(b"file", b"new")
+        for _ in range(QUEUE_LIMIT + 1):
+            directory.call(op.lookup_init, directory.cluster, flags)
+    assert {node.state for node in cluster.nodes} == {"in sync"}
+    assert shared or {node.data for node in cluster.nodes} == {b"new"}
+    assert not cluster.leaks()
