@@ -13,7 +13,7 @@ from hammer2_oracle.conform.port.messages import OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.picture import draw, draw_chain, flag_names, name_of
 from hammer2_oracle.operations.recorded import RecordedWorld
-from hammer2_spec.vocabulary import Error
+from hammer2_spec.vocabulary import ChainFlag, Error
 
 
 def drawn_objects(question: OperationQuestion, field: str) -> list[str]:
@@ -33,13 +33,10 @@ def answers(question: OperationQuestion, calls: Sequence[records.AnyCall]) -> It
     """Yield the lines that describe the answer to each call."""
     world = world_of(question.world)
     for call in calls:
-        effects = getattr(call, "fx", UNSET)
-        if effects is UNSET:
-            yield []
-            continue
+        effects = getattr(call, "fx", UNSET) or records.Changes()
         world.apply(effects)
         parts = [*_returned(effects), *_changed(effects)]
-        lines = [f"injected fault: {fault}" for fault in _faults(effects)]
+        lines = [f"injected fault: {fault}" for fault in (*_faults(effects), *_not_done(call, world))]
         if parts:
             lines.append(f"{_who_answers(call, world)}: {'; '.join(parts)}")
         if isinstance(effects, records.Found) and effects.ret is not None:
@@ -65,6 +62,15 @@ def _faults(effects: records.Changes) -> Iterator[str]:
         yield f"the call fails with {_error(effects.ret)}"
     if isinstance(effects, records.InodeCreated) and effects.error:
         yield f"the call fails with {_error(effects.error)}"
+
+
+def _not_done(call: records.AnyCall, world: RecordedWorld) -> Iterator[str]:
+    """These two calls return nothing, so only the chain's flag shows that they have failed."""
+    deleted = {chain.id for chain in world.chains if chain.flags & ChainFlag.DELETED}
+    if isinstance(call, records.ChainRename) and call.chain in deleted:
+        yield f"chain {call.chain} stays deleted"
+    if isinstance(call, records.ChainDelete) and call.chain not in deleted:
+        yield f"chain {call.chain} is not deleted"
 
 
 def _error(number: int) -> str:

@@ -8,6 +8,7 @@ import coverage
 import pytest
 
 from hammer2_oracle.conform.judging import CaseResult
+from hammer2_oracle.conform.operation.answers import answers
 from hammer2_oracle.conform.operation.by_contracts.checker import is_specified, judge_by_contracts, smallest
 from hammer2_oracle.conform.operation.checker import judge_performance
 from hammer2_oracle.conform.operation.generation import cases_with_faults, fault_free_cases
@@ -74,6 +75,20 @@ def test_a_failure_keeps_only_the_faults_that_it_needs(port):
         shrunk = smallest(found, port, REPAIRED_3)
     assert shrunk.kind == found.kind
     assert 0 < len(shrunk.case.layer.faults) < len(found.case.layer.faults)
+
+
+@pytest.mark.parametrize("operation", ["rename", "delete"])
+def test_a_report_shows_the_calls_that_a_fault_has_left_undone(operation, port):
+    outcomes = set()
+    for case in cases_of(operation):
+        judged = judge_by_contracts(case, port, REPAIRED_3)
+        lines = [line for of_call in answers(judged.performance.question, judged.made) for line in of_call]
+        is_shown = any(line.startswith("injected fault") and "deleted" in line for line in lines)
+        has_fault = "not done" in str(case.layer.faults)
+        assert is_shown >= has_fault
+        assert bool(case.layer.faults) >= is_shown
+        outcomes.add(is_shown)
+    assert outcomes == {False, True}
 
 
 # ---- the branches of the plain port
