@@ -83,7 +83,7 @@ def test_every_make_target_that_is_mentioned_exists(document: Path) -> None:
 
 
 def check_shell_examples(page, directory, **environment):
-    """Run every `$` line of a page, and compare the output with the indented lines below it."""
+    """Run every `$` line of a page, and compare the output with the indented lines below it. ``...`` is any text."""
     examples = re.findall(r"(?m)^    \$ (.*)\n((?:    (?!\$ ).*\n)*)", (ROOT / page).read_text())
     assert examples
     path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
@@ -96,7 +96,8 @@ def check_shell_examples(page, directory, **environment):
             text=True,
             check=False,
         )
-        assert textwrap.indent(done.stdout, "    ") == output, (command, done.stderr)
+        printed = textwrap.indent(done.stdout, "    ")
+        assert doctest.OutputChecker().check_output(output, printed, doctest.ELLIPSIS), (command, printed, done.stderr)
 
 
 @pytest.mark.slow

@@ -1,5 +1,6 @@
 """The tutorial's commands, run in an empty directory, print the documented output."""
 
+import doctest
 import os
 import re
 import subprocess
@@ -18,7 +19,7 @@ COUNT = re.compile(r"\b\d{1,3}(?:,\d{3})*(?= (?:decisions|agreed|differed)\b)")
 
 
 def script(text: str) -> tuple[str, str]:
-    """The tutorial as a shell script, and what it should print."""
+    """The tutorial as a shell script, and what it should print. A command that shows a failure must fail."""
     commands = []
     expected = []
     for file, indented in BLOCK.findall(text):
@@ -27,11 +28,10 @@ def script(text: str) -> tuple[str, str]:
             assert file, f"what is that? {block}"
             commands.append(f"cat > {file} <<'END'\n{block}END\n")
             continue
-        for line in block.splitlines():
-            if line.startswith("$ "):
-                commands.append(line.removeprefix("$ ") + "\n")
-            else:
-                expected.append(line + "\n")
+        for command, output in re.findall(r"(?m)^\$ (.*)\n((?:(?!\$ ).*\n)*)", block):
+            fails = re.search("(?m)^(Reproduce with|undecided):", output)
+            commands.append(f"if {command}; then exit 1; fi\n" if fails else f"{command}\n")
+            expected.append(output.replace("...\n", "..."))
     return "set -e\n" + "".join(commands), "".join(expected)
 
 
@@ -46,7 +46,8 @@ def test_the_tutorial_commands_print_the_documented_output(name: str, tmp_path: 
     )
     assert finished.stderr == ""
     assert finished.returncode == 0
-    assert COUNT.sub("N", finished.stdout) == COUNT.sub("N", expected)
+    shown, printed = COUNT.sub("N", expected), COUNT.sub("N", finished.stdout)
+    assert doctest.OutputChecker().check_output(shown, printed, doctest.ELLIPSIS), printed
 
 
 def test_every_tutorial_command_is_extracted() -> None:

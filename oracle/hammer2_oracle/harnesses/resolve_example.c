@@ -102,5 +102,5 @@ decide(const struct conform_question *cluster, struct conform_answer *answer)
 int
 main(void)
 {
-    return conform_serve("my port", "0.1", "seed", decide);
+    return conform_serve("my port", "0.1", "original", decide);
 }

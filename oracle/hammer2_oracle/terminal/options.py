@@ -16,6 +16,7 @@ import click
 from hammer2_cluster.core.program import NAME, pasted
 from hammer2_cluster.decisions import DECISIONS, SEED_DECISION, SYNC, VOTES, Decision, Vote
 from hammer2_oracle.terminal.files import require_writable_directory
+from hammer2_oracle.terminal.spelling import remember
 from hammer2_oracle.terminal.words import escaped, shortened
 from hammer2_spec.original.semantics import VERSION_2_REPAIRS, VERSION_3_REPAIRS, Semantics, describe, parse
 from hammer2_spec.upstream.sync import repairs as of_sync
@@ -41,9 +42,11 @@ class SemanticsType(click.ParamType[Semantics | Repairs]):
         """Parse a set of repairs."""
         if ctx and isinstance(vote := ctx.params.get("decision"), Vote):
             try:
-                return of_sync.parse(str(value)) if vote == SYNC else of_vote.parse(str(value))
+                repairs = of_sync.parse(str(value)) if vote == SYNC else of_vote.parse(str(value))
             except ValueError as error:
                 self.fail(f"{error}; {pasted('findings', '--decision', vote.name)} lists the repairs", param, ctx)
+            remember(semantics_name(repairs), str(value))
+            return repairs
         try:
             return value if isinstance(value, Semantics) else read_semantics(str(value))
         except ValueError as error:
@@ -53,6 +56,7 @@ class SemanticsType(click.ParamType[Semantics | Repairs]):
 def read_semantics(text: str) -> Semantics:
     """Parse ``--semantics`` for the 2015 code, and name the repairs that it drops unasked. Raises ValueError."""
     semantics = parse("seed" if text == "upstream" else text)
+    remember(describe(semantics), text)
     name_dropped_repairs(text)
     return semantics
 

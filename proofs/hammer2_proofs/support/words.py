@@ -11,11 +11,11 @@ def counted(number: int, noun: str) -> str:
     return f"{number:,} {plural}"
 
 
-def spellings(name: str) -> tuple[str, str]:
-    """Return the name of an obligation, and its released form, by which it can still be selected."""
-    return name, re.sub(r"\b1 slot\b", "1 slots", name)
+def spellings(name: str) -> tuple[str, ...]:
+    """Return the name of an obligation, its released form, and the form that calls the original ``original``."""
+    return name, re.sub(r"\b1 slot\b", "1 slots", name), name.replace(", seed: ", ", original: ")
 
 
 def selects(text: str, name: str) -> bool:
-    """Return whether a text is part of the present or the released name of an obligation."""
+    """Return whether a text is part of any spelling of an obligation's name."""
     return any(text in spelling for spelling in spellings(name))

@@ -33,8 +33,8 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 
 FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
 REQUESTED: Final = (
-    *("headers", "defines", "undefines", "include_dirs", "function", "slots", "directory", "compiler", "assumed"),
-    "verbose",
+    *("headers", "defines", "undefines", "include_dirs"),
+    *("function", "slots", "directory", "compiler", "assumed"),
 )
 SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
 
@@ -103,7 +103,12 @@ SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
     help="With --source: the largest cluster.  [default: 8 for resolve, 4 for check]",
 )
 @click.option("--properties-only", is_flag=True, help="With --source: prove each property, not equality.")
-@click.option("--verbose", "-v", is_flag=True, help="With --source: list every file, assumption and counterexample.")
+@click.option(
+    "--verbose",
+    "-v",
+    is_flag=True,
+    help="Show each obligation's name, solver and time. With --source: list every file, assumption and counterexample.",
+)
 @profile_option
 @save_option(DIRECTORY, "With --source: save counterexamples here, for replay.")
 @semantics_option(default="repaired")
@@ -120,9 +125,10 @@ def prove(  # noqa: PLR0913 - one parameter per option
     decision: Decision | Vote,
     as_json: bool,
     sample: int | None = None,
+    verbose: bool = False,
     **port: Any,  # noqa: ANN401 - the options of --source
 ) -> ExitStatus:
-    """Prove all obligations, or those whose names contain a NAME.
+    """Prove all obligations, or those whose names contain a NAME, and state each result in a sentence.
 
     Properties are proved with the repairs that --semantics selects, but those of the operations (operation-votes)
     only with repaired-2 or repaired-3. Those of the marks (node-marks) need --semantics repaired-3. The remaining
@@ -141,7 +147,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
         require_writable_directory(smt2)
     if port.get("source"):
         require_place_to_save(port["directory"])
-        return _prove_source(names, timeout, semantics, decision, as_json, port)
+        return _prove_source(names, timeout, semantics, decision, as_json, port | {"verbose": verbose})
     for option in given_options(*SOURCE_OPTIONS):
         raise click.UsageError(f"{option.opts[0]} needs --source")
     if isinstance(decision, Vote) and isinstance(semantics, Repairs):
@@ -150,7 +156,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
             from hammer2_oracle.cli.reports.vote import exploration
 
             reject_options(decision.name, "solver", "timeout", "smt2")
-            return exploration(decision, names, semantics, listing, as_json)
+            return exploration(decision, names, semantics, listing, as_json, verbose=verbose)
     if teeth:
         from hammer2_oracle.cli.reports.mutation import run_mutation_testing
 
@@ -190,7 +196,8 @@ def prove(  # noqa: PLR0913 - one parameter per option
         return ExitStatus.AGREE
     solvers = SOLVERS if solver == "both" else tuple(name for name in SOLVERS if name == solver)
     lifted = time.process_time() - started
-    return prove_report.prove(asked, names, solvers, timeout or TIMEOUT_SECONDS, semantics, decision, as_json, lifted)
+    timeout = timeout or TIMEOUT_SECONDS
+    return prove_report.prove(asked, names, solvers, timeout, semantics, decision, as_json, lifted, verbose=verbose)
 
 
 def _prove_source(
@@ -224,5 +231,5 @@ def _prove_source(
             expected = f"a known primitive such as atomic_set_int, VARIABLE=NUMBER, or one of {', '.join(STATEMENTS)}"
             raise click.UsageError(f"--assume is {name!r}, expected {expected}; see docs/reference/prove-source.md")
     standard = Standard(semantics, one_node, port["properties_only"])
-    given = {name: port[name] for name in ("source", *REQUESTED)}
+    given = {name: port[name] for name in ("source", "verbose", *REQUESTED)}
     return run(Request(standard=standard, names=names, timeout=timeout, **given), as_json)

@@ -161,9 +161,8 @@ def verify(  # noqa: PLR0913 - one parameter per option
         click.echo(outputs.as_json(run), nl=False)
     else:
         screen = Screen()
-        is_detailed = verbose or bool(set(names) - set(SUBJECTS))
-        shown = replace(run, chosen=selection(verbose=is_detailed) + earlier)
-        for line, style in summary.lines(shown, verbose=is_detailed):
+        shown = replace(run, chosen=selection(verbose=verbose) + earlier)
+        for line, style in summary.lines(shown, verbose=verbose):
             screen.line(line, style)
     for path, content in files:
         write_whole(path, content(run))

@@ -4,22 +4,28 @@ An *obligation* is a goal with hypotheses, and a *question* is one obligation fo
 hypotheses and the negated goal cannot hold together. It is *vacuous* if the hypotheses alone contradict each other.
 That would prove any goal, so it counts as a failure. A *lemma* bears the name of a property, but proves only a step
 towards it, so its line never says "proved".
+
+By default, the obligations of one statement share a line. ``--verbose`` gives each question its own.
 """
 
 import json
 import re
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from textwrap import wrap
 from typing import Any, Final
 
 import click
 
 from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
+from hammer2_oracle.cli.reports.prove_statements import FAMILIES, Statement, scope, statement_of
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.spelling import spelled
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, script
@@ -27,9 +33,10 @@ from hammer2_proofs.engines.smt.obligations import Status as Answer
 from hammer2_proofs.engines.smt.values import negation
 from hammer2_proofs.original.votes.obligations import FAMILY as OPERATION_VOTES
 from hammer2_proofs.original.votes.obligations import ONLY_TESTED
-from hammer2_proofs.proving import NOT_PROVED, Tally, questions
+from hammer2_proofs.proving import NOT_PROVED, Question, Tally, questions
 from hammer2_proofs.support.jobs import announce_failure
 from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.words import selects
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, REPAIRED_3, Semantics
 from hammer2_spec.upstream.vote.repairs import Repairs
 
@@ -39,7 +46,10 @@ STATUS: Final = {
     Answer.VACUOUS: ExitStatus.DIFFER,
     Answer.UNDECIDED: ExitStatus.UNDECIDED,
 }
+ONE_SOLVER: Final = "only one solver"
 FILE_NAME_LENGTH: Final = 100
+WIDTH: Final = 100
+VERDICT_WIDTH: Final = 10
 IN_SIGHT: Final = 3
 """The number of results that surely stay on the screen."""
 Z3_STATUS: Final = "(set-info :status unknown)\n"
@@ -55,40 +65,160 @@ def prove(
     decision: Decision | Vote,
     as_json: bool,
     lifting_seconds: float = 0.0,
+    *,
+    verbose: bool = False,
 ) -> ExitStatus:
     """Run the solvers, printing each result. After Ctrl-C, summarize the results so far."""
     to_ask = questions(asked, solvers)
     tally = Tally(len(to_ask), lifting_seconds=lifting_seconds)
-    screen = Screen()
+    printer = _Questions() if verbose else _Statements(to_ask, names, semantics)
     with progress_display("proving", len(to_ask)) as update:
         try:
-            before = ""
             for result in tally.ask(to_ask, timeout):
                 if STATUS[result.status] is ExitStatus.DIFFER:
                     announce_failure(result.name)
                 if not as_json:
-                    _show(result, screen, before)
-                before = result.detail
+                    printer.add(result)
                 update(1)
         except KeyboardInterrupt:
             complain("stopped before all obligations were tried")
     status = worst(
         *(STATUS[result.status] for result in tally.results), *([] if tally.complete else [ExitStatus.UNDECIDED])
     )
-    again = _reproduction(tally, names, solvers, timeout, semantics, decision) if status else None
+    failed = [result.name for result in tally.results if STATUS[result.status] is not ExitStatus.AGREE]
+    selection = [name if as_json else _spelled(name) for name in failed[:1]] or names
+    again = _reproduction(selection, solvers, timeout, semantics, decision) if status else None
     restrictions = [*_restrictions(asked, names, solvers, semantics), ONLY_THE_REFERENCE]
     if as_json:
         more = {"restrictions": restrictions_json(restrictions), "reproduce": again}
         click.echo(json.dumps(_as_json(tally, semantics, decision, status) | more))
         return status
-    failed = [result for result in tally.results if STATUS[result.status] is not ExitStatus.AGREE]
-    if failed and failed[0] not in tally.results[-IN_SIGHT:]:
-        screen.line("The first failure again:")
-        _show(failed[0], screen, before="")
-    screen.line("; ".join([tally.sentence, *map(str, restrictions)]), "bold red" if status else "bold green")
+    printer.repeat_first_failure()
+    printer.screen.line(printer.last_line(tally, restrictions), "bold red" if status else "bold green")
     if again:
-        screen.line(f"Reproduce with: {again}")
+        printer.screen.line(f"Reproduce with: {again}")
     return status
+
+
+class _Questions:
+    """Prints each question, under its name."""
+
+    def __init__(self) -> None:
+        self.screen = Screen()
+        self._shown: list[Result] = []
+
+    def add(self, result: Result) -> None:
+        """Print a result."""
+        is_repeated = bool(self._shown) and "\n" in result.detail and result.detail == self._shown[-1].detail
+        self._show(result, "as above" if is_repeated else result.detail)
+        self._shown.append(result)
+
+    def repeat_first_failure(self) -> None:
+        """Print the first failure again, if it may have left the screen."""
+        failed = [result for result in self._shown if result.status is not Answer.PROVED]
+        if failed and failed[0] not in self._shown[-IN_SIGHT:]:
+            self.screen.line("The first failure again:")
+            self._show(failed[0], failed[0].detail)
+
+    def last_line(self, tally: Tally, restrictions: Sequence[Restriction]) -> str:
+        """Return the counts and the restrictions."""
+        line = "; ".join([tally.sentence, *map(str, restrictions)])
+        return line.replace("(--semantics seed)", f"(--semantics {spelled('seed')})")
+
+    def _show(self, result: Result, detail: str) -> None:
+        for line in self._headline(result):
+            self.screen.line(line, "" if result.status is Answer.PROVED else "bold red")
+        for line in detail.splitlines():
+            self.screen.line(f"    {line}")
+
+    def _headline(self, result: Result) -> list[str]:
+        answer, name = result.status.value, _spelled(result.name)
+        if result.lemma and result.status is Answer.PROVED:
+            answer, name = "lemma", f"{name} (shows only {result.lemma})"
+        if result.needed_for:
+            name += f" (needed for {result.needed_for})"
+        return [f"{answer:<9} {result.solver:<4} {result.seconds:7.2f} s  {name}"]
+
+
+class _Statements(_Questions):
+    """Prints each statement once all of its questions are proved, or else its first failure of each kind."""
+
+    def __init__(self, to_ask: Sequence[Question], names: Sequence[str], semantics: Semantics | Repairs) -> None:
+        super().__init__()
+        self._names = names
+        self._semantics = semantics
+        self._family = ""
+        self._parts: dict[str, list[Statement]] = defaultdict(list)
+        self._answers: dict[str, Counter[Answer]] = defaultdict(Counter)
+        for obligation, _ in to_ask:
+            statement = statement_of(obligation.name)
+            self._parts[_key(statement)].append(statement)
+
+    def add(self, result: Result) -> None:
+        """Count a result, and print its statement if that is now decided."""
+        statement = statement_of(result.name)
+        answers = self._answers[_key(statement)]
+        answers[result.status] += 1
+        needed = len(self._parts[_key(statement)]) if result.status is Answer.PROVED else 1
+        if answers[result.status] == needed:
+            self._enter(statement.family)
+            super().add(result)
+
+    def repeat_first_failure(self) -> None:
+        """End the last family, and print the first failure again if it may have left the screen."""
+        self._enter("")
+        super().repeat_first_failure()
+
+    def last_line(self, tally: Tally, restrictions: Sequence[Restriction]) -> str:
+        """Return the counts, whose form up to the first comma is released, and the restrictions of the whole run."""
+        counts = tally.sentence.rpartition(", ")[0]
+        chosen = ["only the named proofs"] * bool(self._names)
+        chosen += [str(each) for each in restrictions if each.what == ONE_SOLVER or each == ONLY_THE_REFERENCE]
+        return "; ".join([f"{counts}, counted in solver queries", *chosen])
+
+    def _enter(self, family: str) -> None:
+        """Print the limits of what the last family has proved, and the subject of the next one."""
+        if family == self._family:
+            return
+        passed = {statement_of(result.name).family for result in self._shown if result.status is Answer.PROVED}
+        limits = FAMILIES[self._family].limits if self._family in passed & FAMILIES.keys() else ""
+        if limits and self._family == OPERATION_VOTES and self._semantics == REPAIRED_3:
+            limits += f" What repaired-3 adds is only tested: {ONLY_TESTED}."
+        for line in wrap(limits, WIDTH, break_on_hyphens=False):
+            self.screen.line(line, "dim")
+        if family in FAMILIES:
+            self.screen.line(FAMILIES[family].subject.format(spelled(semantics_name(self._semantics))), "bold")
+        self._family = family
+
+    def _headline(self, result: Result) -> list[str]:
+        statement = statement_of(result.name)
+        answer, sentence = result.status.value, statement.sentence
+        if result.status is Answer.PROVED:
+            parts = self._parts[_key(statement)]
+            where = scope(parts)
+            if not all(map(self._is_asked_in_full, parts)):
+                answer, sentence = "lemma", f"Only some steps of the proof of this: {sentence}"
+            elif statement.is_lemma:
+                answer = "lemma"
+        else:
+            # A counterexample is shrunk, and shows its own size.
+            where = scope([statement._replace(size="") if result.status is Answer.REFUTED else statement])
+            if step := result.name.removeprefix(statement.shared).lstrip(", "):
+                where = ", ".join(filter(None, [where, f'at the step "{step}"']))
+        text = f"{answer:<{VERDICT_WIDTH}}{sentence}" + (f" ({where})" if where else "")
+        return wrap(text, WIDTH, subsequent_indent=" " * VERDICT_WIDTH, break_on_hyphens=False)
+
+    def _is_asked_in_full(self, part: Statement) -> bool:
+        return not self._names or any(selects(text, part.shared) for text in self._names)
+
+
+def _key(statement: Statement) -> str:
+    return f"{statement.family}: {statement.sentence}"
+
+
+def _spelled(name: str) -> str:
+    """Return an obligation's name with the user's word for the original, by which it can be selected too."""
+    return name if spelled("seed") == "seed" else name.replace(", seed: ", ", original: ")
 
 
 def needs_more_repairs(obligation: Obligation, semantics: Semantics | Repairs) -> bool:
@@ -109,7 +239,7 @@ def _restrictions(
     if semantics == REPAIRED_3 and any(obligation.name.startswith(f"{OPERATION_VOTES}: ") for obligation in asked):
         yield Restriction(f"{OPERATION_VOTES}: only tested under repaired-3 are {ONLY_TESTED}")
     if len(solvers) == 1:
-        yield Restriction("only one solver", f"--solver {solvers[0]}")
+        yield Restriction(ONE_SOLVER, f"--solver {solvers[0]}")
     if semantics_name(semantics) != semantics_name(REPAIRED):
         yield Restriction("other repairs than the default", f"--semantics {semantics_name(semantics)}")
 
@@ -120,7 +250,7 @@ def list_obligations(asked: Sequence[Obligation], as_json: bool) -> None:
         click.echo(json.dumps({"obligations": [{"name": prop.name, "solvers": prop.solvers} for prop in asked]}))
         return
     for obligation in asked:
-        click.echo(f"{'+'.join(obligation.solvers):<8} {obligation.name}")
+        click.echo(f"{'+'.join(obligation.solvers):<8} {_spelled(obligation.name)}")
 
 
 def export(asked: Sequence[Obligation], directory: Path, as_json: bool) -> None:
@@ -136,20 +266,6 @@ def export(asked: Sequence[Obligation], directory: Path, as_json: bool) -> None:
         click.echo(json.dumps({"command": "prove --smt2", "directory": str(directory), "scripts": len(asked)}))
         return
     click.echo(f"{counted(len(asked), 'script')} in {directory}: unsat is proved")
-
-
-def _show(result: Result, screen: Screen, before: str) -> None:
-    bad = STATUS[result.status] is not ExitStatus.AGREE
-    answer, name = result.status.value, result.name
-    if result.lemma and not bad:
-        answer, name = "lemma", f"{name} (shows only {result.lemma})"
-    if result.needed_for:
-        name += f" (needed for {result.needed_for})"
-    line = f"{answer:<9} {result.solver:<4} {result.seconds:7.2f} s  {name}"
-    screen.line(line, "bold red" if bad else "")
-    several_lines = "\n" in result.detail
-    for detail in ["as above"] if several_lines and result.detail == before else result.detail.splitlines():
-        screen.line(f"    {detail}")
 
 
 def _as_json(
@@ -179,7 +295,6 @@ def _as_json(
 
 
 def _reproduction(
-    tally: Tally,
     names: Sequence[str],
     solvers: Sequence[Solver],
     timeout: float,
@@ -194,8 +309,7 @@ def _reproduction(
     if solvers:
         words += ["--solver", "both" if len(solvers) > 1 else solvers[0]]
     words += ["--timeout", f"{timeout:g}"]
-    failed = [result.name for result in tally.results if STATUS[result.status] is not ExitStatus.AGREE]
-    return pasted(*words, *(failed[:1] or names))
+    return pasted(*words, *names)
 
 
 @contextmanager

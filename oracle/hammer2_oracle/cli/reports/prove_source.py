@@ -29,6 +29,7 @@ from hammer2_oracle.conform.resolve.shrinking import smaller
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.restrictions import Restriction, restricted, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.spelling import spelled
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.vote import explanation
 from hammer2_oracle.vote.profile import Profile
@@ -409,7 +410,7 @@ def _summary(proof: Proof, status: ExitStatus) -> str:
             if counts[verdict]:
                 subject += f", {counts[verdict]} {verdict}"
     else:
-        subject = f"{name} against {semantics_name(semantics)}"
+        subject = f"{name} against {spelled(semantics_name(semantics))}"
     if status is ExitStatus.DIFFER:
         fewest = min(standing.slots or 0 for standing in proof.standings if standing.counterexample)
         return f"{subject}: refuted with {_slots([fewest])}"

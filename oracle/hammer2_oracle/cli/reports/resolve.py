@@ -23,6 +23,7 @@ from hammer2_oracle.decision.explanation import (
     quorum_tid,
 )
 from hammer2_oracle.terminal.screen import Screen
+from hammer2_oracle.terminal.spelling import spelled
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
 from hammer2_spec.original.decision.notation import draw, format_flags, format_focus
 from hammer2_spec.original.findings import FINDINGS, Finding
@@ -47,7 +48,7 @@ def show(configuration: Configuration, explanation: Explanation, decision: Decis
     for line in draw(configuration.slots, {"focus before": configuration.prior, "focus after": verdict.focus}):
         screen.line(line)
     screen.line()
-    name = "original" if semantics == SEED else describe(semantics)
+    name = spelled(describe(semantics))
     screen.line(f"decision  {decision.name} ({decision.function}, {decision.lines}), semantics {name}")
     screen.line(f"quorum    {explanation.quorum_why}")
     for i, part in enumerate(parts):

@@ -19,6 +19,7 @@ from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Case
 from hammer2_proofs.upstream.vote.exploration import BOUNDS, explore
+from hammer2_spec.original.decision.properties import sentence_of
 from hammer2_spec.upstream.vote.repairs import Repairs, describe
 
 
@@ -40,7 +41,9 @@ def explanation(case: Case, repairs: Repairs, as_json: bool) -> None:
     _print(explain(case, repairs), {"command": "resolve", **case_as_json(case, repairs)}, as_json)
 
 
-def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing: bool, as_json: bool) -> ExitStatus:
+def exploration(
+    decision: Vote, names: Sequence[str], repairs: Repairs, listing: bool, as_json: bool, *, verbose: bool = False
+) -> ExitStatus:
     """Explore the properties of collect whose names contain one of ``names``, or all."""
     for text in names:
         if not any(text in name for name in PROPERTIES["collect"]):
@@ -58,7 +61,8 @@ def exploration(decision: Vote, names: Sequence[str], repairs: Repairs, listing:
             break
     lines = [f"{bounds}: {counted(count, 'state')}" for bounds, count in states.items()]
     for name in wanted:
-        lines += [f"refuted   {name}", *_indented(found[name], repairs)] if name in found else [f"explored  {name}"]
+        said = name if verbose else sentence_of(PROPERTIES["collect"][name])
+        lines += [f"refuted   {said}", *_indented(found[name], repairs)] if name in found else [f"explored  {said}"]
     restrictions = [Restriction("only the named properties", " ".join(names))] if names else []
     restrictions.append(ONLY_THE_REFERENCE)
     tally = f"{len(wanted) - len(found)} of {len(wanted)} properties hold within these bounds"

@@ -64,6 +64,7 @@ from hammer2_oracle.terminal.restrictions import (
     restrictions_json,
     unless_accepted,
 )
+from hammer2_oracle.terminal.spelling import spelled
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.decision.notation import arguments, draw, format_flags, format_nmasters
@@ -315,7 +316,7 @@ def _about_known_defects(report: Report) -> Iterator[str]:
     if is_repaired(report.semantics):  # the list is short
         defects = [f"{number} ({FINDINGS[number].repair})" for number in defects]
     if defects and report.semantics != SEED:
-        yield f"known defects of {report.described}: {', '.join(defects)}; we recommend {describe(REPAIRED_3)}"
+        yield f"known defects of {spelled(report.described)}: {', '.join(defects)}; we recommend {describe(REPAIRED_3)}"
 
 
 def _rows(report: Report, of_the_cluster: Sequence[str]) -> Iterator[Row]:
@@ -364,7 +365,7 @@ def lines(report: Report, kept: Sequence[Path]) -> Iterator[str]:
     if _is_compared(report):
         yield f"compared with {semantics_in_words(report.described)}"
     if report.uses_contracts:
-        yield f"the operations are judged by the contracts of {report.described}"
+        yield f"the operations are judged by the contracts of {spelled(report.described)}"
     yield from _about_known_defects(report)
     if report.properties:
         yield from (f"{verdict}: {name}" for name, verdict in report.properties.verdicts.items() if verdict != HOLDS)

@@ -72,7 +72,7 @@ class Results(NamedTuple):
 
 
 def semantics_in_words(semantics: str) -> str:
-    """Name a set of repairs of the 2015 code in a sentence. The pipe protocol and JSON call the original ``seed``."""
+    """Name a set of repairs of the 2015 code in a sentence. JSON calls the original ``seed``, and a port may."""
     return "the original" if semantics in ("seed", "original") else semantics
 
 
@@ -87,5 +87,6 @@ def comparison(port: Introduction, semantics: str, matches: bool | None) -> str:
     """Say what a port was compared with. ``matches`` is the result of inference, if there was one."""
     known = {"seed": "the unrepaired 2015 code", "upstream": "upstream's unrepaired HAMMER2"}
     inferred = {None: "", True: ", which its answers fit", False: ", the closest semantics; it matches none"}[matches]
-    claim = "" if port.semantics == semantics else f" The port claims {port.semantics}."
+    is_claimed = semantics_in_words(port.semantics) == semantics_in_words(semantics)
+    claim = "" if is_claimed else f" The port claims {port.semantics}."
     return f"Compared with {known.get(semantics, 'the reference')} ({semantics}){inferred}.{claim}"

@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
+from hammer2_cluster.core.program import NAME
 from hammer2_oracle.selfcheck.verify import evidence
 from hammer2_oracle.selfcheck.verify.queue import JobQueue
 from hammer2_oracle.selfcheck.verify.refutation import first_refutation
@@ -144,13 +145,18 @@ def run(step: Step, stopper: Stopper, say: Callable[[str], object], queue: JobQu
     )
 
 
+def _options_for_the_record(step: Step) -> list[str]:
+    """Make ``prove`` name each obligation, as the reports and stored results of a step do."""
+    return ["--verbose"] if step.command[:2] == (NAME, "prove") and "--source" not in step.command else []
+
+
 def _run_part(
     step: Step, stopper: Stopper, say: Callable[[str], object], killed: dict[str, list[str]], connection: int | None
 ) -> Result:
     started = time.monotonic()
     limit = max(LIMIT_FACTOR * step.cpu_budget, MINIMUM_SECONDS)
     process = subprocess.Popen(  # noqa: S603 - our own commands
-        [*GUARDED, *LIMITED, str(limit), *step.argv],
+        [*GUARDED, *LIMITED, str(limit), *step.argv, *_options_for_the_record(step)],
         cwd=step.directory,
         env=os.environ | ENVIRONMENT | {QUEUE: f"{os.getpid()} {connection}" if connection else ""},
         pass_fds=[connection] if connection else [],

@@ -5,6 +5,7 @@ a proof. The first broken rule and its counterexample come first. The verdict an
 come last, where they stay on the screen.
 """
 
+import re
 from collections import Counter
 from collections.abc import Iterator
 from textwrap import wrap
@@ -14,7 +15,7 @@ from hammer2_oracle.selfcheck.verify.refutation import Refutation, first_refutat
 from hammer2_oracle.selfcheck.verify.results import property_tables
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import Kind, Result, Subject
-from hammer2_oracle.terminal.restrictions import closing_lines
+from hammer2_oracle.terminal.restrictions import QUALIFIED, closing_lines
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
@@ -121,10 +122,9 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
     if verbose and (slow := [result.step.name for result in run.results if result.over_budget]):
         yield from _wrapped(f"More CPU time than expected, which does not affect the result: {', '.join(slow)}", "dim")
     if not verbose and not failed:
-        yield (
-            "`hammer2-cluster findings` explains the C code's defects. --verbose adds the exact bounds.",
-            "dim",
-        )
+        has_defects = any(property_tables(run)) or any(result.step.kind is Kind.DEFECTS for result in run.results)
+        defects = "`hammer2-cluster findings` explains the C code's defects. " if has_defects else ""
+        yield f"{defects}--verbose adds the exact bounds.", "dim"
     saving = sum(result.cpu_seconds for result in run.repeated)
     if saving >= NOTABLE_SECONDS and not failed:
         unchanged = f"{counted(len(run.repeated), 'step')} had already passed on the same inputs"
@@ -135,13 +135,17 @@ def lines(run: Run, *, verbose: bool = False) -> Iterator[tuple[str, str]]:
 
 
 def _step(result: Result, *, verbose: bool) -> Iterator[tuple[str, str]]:
-    """Yield a step's lines. Its statement is shown only if it holds."""
+    """Yield a step's lines. Its statement is shown only if it holds, and then with the checks that it left out."""
     statement = "" if result.status else result.step.about
     style = STYLES.get(result.status, "red")
     start = f"  {result.word}  {result.step.name:{NAME_WIDTH}} "
     yield from _wrapped(start + (statement or described(result)), style, " " * len(start) if statement else INDENT)
     if statement and verbose:
         yield from _wrapped(INDENT + described(result), "dim")
+    elif statement:
+        left_out = re.findall(f"{QUALIFIED}(.*)", result.output or result.summary)
+        if restrictions := "; ".join(dict.fromkeys(each for line in left_out for each in line.split("; "))):
+            yield from _wrapped(f"{INDENT}with restrictions: {restrictions}", "dim")
 
 
 def _property_counts(run: Run) -> Iterator[tuple[str, str]]:
