@@ -488,7 +488,7 @@ def test_text_output_shows_slots_rules_and_a_working_reproduction_command() -> N
     text = finished.stdout
     assert "expected focus" in text
     assert "this matches the repaired decision" in text
-    assert f"    $ {program()} resolve --semantics seed " in text
+    assert f"    $ {program()} resolve --semantics original " in text
     *_, summary, last = text.splitlines()
     assert " differed" in summary
     assert last.startswith(f"Reproduce with: {program()} conform --slots 1 --examples 5 --timeout 30 -- ")

@@ -145,7 +145,7 @@ _FORMS: Final = (
     _Form(rf"(?:properties|master-count): {_WHAT}, \S+: {_SIZE}", "{}", _OF_THE_ORIGINAL),
     _Form(rf"properties: {_WHAT}, \S+(?=: )", "{}", _OF_THE_ORIGINAL),
     _Form(rf"operation-votes: lemma: {_WHAT}(?:, {_SIZE})?", "{}", _OF_THE_ORIGINAL, is_lemma=True),
-    _Form(rf"(?:operation-votes|node-marks): (?P<occasion>[\w ]+): {_WHAT}", "{}", _OF_THE_ORIGINAL),
+    _Form(rf"(?:operation-votes|node-marks): (?P<occasion>[\w ,]+): {_WHAT}", "{}", _OF_THE_ORIGINAL),
     _Form(r"protocol: so that (?P<what>.*)", "The invariants imply that {}."),
     _Form(r"protocol", "The invariants on the status of nodes hold at the start, and every action keeps them."),
     _Form(rf"check: {_WHAT}, {_SIZE}", "{}", _OF_CHECK),

@@ -289,7 +289,7 @@ def test_a_failure_on_standard_input_prints_how_to_save_the_input(tmp_path: Path
     assert result.exit_code == Status.BAD_INPUT
     output = result.stdout.splitlines()[-1]
     assert output.startswith("Standard input cannot be replayed; save it with: ... | tee records.jsonl | ")
-    semantics = "" if stdin == "{}\n" else " --semantics seed"  # named only beside a record of the 2015 code
+    semantics = "" if stdin == "{}\n" else " --semantics original"  # named only beside a record of the 2015 code
     assert output.endswith(f" check{semantics} --records 2 -")
     assert json_report(*options, stdin=stdin)["reproduce"] is None
     kept = tmp_path / "records.jsonl"

@@ -1,11 +1,13 @@
 """`hammer2-cluster prove`: its output and exit status. Only proved obligations pass."""
 
 import json
+import shlex
 import signal
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -17,13 +19,17 @@ from click.testing import CliRunner, Result
 
 from hammer2_cluster.core.program import program
 from hammer2_oracle.cli import main
+from hammer2_oracle.cli.reports import prove_statements
 from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs import proving
 from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, anything
 from hammer2_proofs.engines.smt.source import Place, Refused
-from hammer2_proofs.proving import FAMILIES
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_proofs.proving import FAMILIES, NOT_PROVED
+from hammer2_proofs.upstream.vote.obligations import named
+from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_3
+from hammer2_spec.upstream.vote.repairs import UPSTREAM
 from tests.support.marks import first_in_ci
 from tests.support.terminal_kit import shown_on_a_terminal
 
@@ -82,7 +88,7 @@ def json_report(*arguments: str) -> dict[str, Any]:
 @pytest.mark.parametrize("fake_obligations", [["true"]], indirect=True)
 @pytest.mark.usefixtures("fake_obligations")
 def test_a_proved_obligation_passes_and_shows_its_time() -> None:
-    result = run()
+    result = run("--verbose")
     assert result.exit_code == Status.AGREE
     *lines, last = result.stdout.splitlines()
     assert [line.split()[:2] for line in lines] == [["proved", "z3"], ["proved", "cvc5"]]
@@ -142,7 +148,7 @@ def test_a_counterexample_that_python_does_not_confirm_is_an_internal_error(
 
 @pytest.mark.slow
 def test_nothing_is_shown_as_proved_under_the_name_of_a_false_property() -> None:
-    result = run("an_errored_slave_is_never_the_focus", "--semantics", "seed")
+    result = run("an_errored_slave_is_never_the_focus", "--verbose", "--semantics", "seed")
     assert result.exit_code == Status.DIFFER
     lines = result.stdout.splitlines()
     assert any(line.startswith("lemma ") for line in lines)
@@ -162,7 +168,7 @@ def test_the_last_line_and_the_json_name_the_chosen_restrictions() -> None:
     options = ("true", "--solver", "z3", "--semantics", "seed")
     chosen = [restriction["option"] for restriction in json_report(*options)["restrictions"]]
     assert chosen == ["true", "--solver z3", "--semantics seed", None]
-    assert all(option in run(*options).stdout.splitlines()[-1] for option in chosen if option)
+    assert all(option in run("--verbose", *options).stdout.splitlines()[-1] for option in chosen if option)
 
 
 def test_the_reported_time_includes_lifting(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -175,7 +181,7 @@ def test_the_reported_time_includes_lifting(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(time, "process_time", lambda: clock[0])
     monkeypatch.setattr(proving, "FAMILIES", {"made": family})
     assert json_report()["cpu_seconds"] == 14
-    assert run().stdout.endswith(f", 14 CPU-seconds; {ONLY_THE_REFERENCE}\n")
+    assert run("--verbose").stdout.endswith(f", 14 CPU-seconds; {ONLY_THE_REFERENCE}\n")
 
 
 def test_a_family_with_missing_obligations_is_rejected(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -294,7 +300,7 @@ def test_every_obligation_has_a_solver_that_must_prove_it() -> None:
 @pytest.mark.slow
 def test_interrupt_reports_the_results_so_far_without_progress_in_a_pipe() -> None:
     process = subprocess.Popen(
-        [PROGRAM, "prove", "equivalence"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+        [PROGRAM, "prove", "--verbose", "equivalence"], stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     )
     assert process.stdout
     first = process.stdout.readline()
@@ -393,7 +399,7 @@ def test_the_timeout_reaches_every_query(seconds: float, words: list[str], monke
     ],
 )
 def test_a_lemma_names_the_property_that_rests_on_it(name, needed_for):
-    assert needed_for in run(name, "--solver", "z3").stdout.splitlines()[0]
+    assert needed_for in run(name, "--verbose", "--solver", "z3").stdout.splitlines()[0]
 
 
 @pytest.mark.slow
@@ -409,3 +415,68 @@ def test_a_lemma_names_the_property_that_rests_on_it(name, needed_for):
 def test_one_slot_is_singular_and_its_released_name_still_selects_it(name, decision, noun):
     [answer] = json_report(name.format(noun), "--decision", decision, "--solver", "z3")["answers"]
     assert answer["name"] == name.format("slot")
+
+
+def verdicts(result: Result) -> list[str]:
+    words = [line.partition(" ")[0] for line in result.stdout.splitlines()]
+    return [word for word in words if word in ("proved", "lemma", "refuted", "vacuous", "undecided")]
+
+
+@pytest.mark.slow
+def test_a_property_is_stated_once_with_its_hypothesis_sizes_and_assumptions():
+    [prop] = [prop for prop in PROPERTIES if prop.name == "the_past_plays_no_part"]
+    result = run(f"properties: {prop.name}")
+    text = " ".join(result.stdout.split())
+    assert verdicts(result) == ["proved"]
+    for part in prop.sentence, hypothesis_of(prop), "0 and 8 nodes", prove_statements.FAMILIES["properties"].limits:
+        assert part in text
+    assert prop.name not in text
+    assert result.stdout.splitlines()[-1].split(",")[0] == "2 of 2 proved (z3 2)"  # a released page cuts this out
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "verdict"),
+    [
+        ("equivalence: quorum, 1 slot", "proved"),
+        ("equivalence: quorum, 1 slot: reached", "lemma"),
+        ("induction: configured_masters", "proved"),
+        ("induction: configured_masters, any slots, any repairs: return", "lemma"),
+        ("protocol: at the start", "lemma"),
+    ],
+)
+def test_a_statement_is_proved_only_if_all_its_steps_were_asked(name, verdict):
+    assert verdicts(run(name, "--solver", "z3")) == [verdict]
+
+
+@pytest.mark.parametrize("kinds", [("true", "false"), ("false", "true"), ("true", "vacuous")])
+def test_a_statement_with_one_failed_step_is_not_proved(kinds, monkeypatch):
+    steps = [replace(KINDS[kind], name=f"quorum, 1 slot: {kind} step") for kind in kinds]
+    monkeypatch.setattr(proving, "FAMILIES", {"equivalence": lambda *_: iter(steps)})
+    result = run("equivalence: quorum")
+    [failure] = set(kinds) - {"true"}
+    assert verdicts(result) == ["refuted" if failure == "false" else failure]
+    assert f'"{failure} step"' in " ".join(result.stdout.split())
+
+
+@pytest.mark.slow
+def test_every_obligation_has_a_sentence_and_every_family_its_limits():
+    for obligation in (*proving.obligations((), REPAIRED_3, lift=False), *named((), UPSTREAM, lift=False)):
+        statement = prove_statements.statement_of(obligation.name)
+        family = prove_statements.FAMILIES[statement.family]
+        assert statement.sentence.endswith("."), obligation.name
+        assert family.limits or statement.family not in NOT_PROVED
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("typed", "other"), [("original", "seed"), ("seed", "original")])
+@pytest.mark.parametrize("detail", [[], ["--verbose"]], ids=["plain", "verbose"])
+def test_a_failure_has_the_users_name_for_the_original_and_can_be_reproduced(typed, other, detail):
+    arguments = "properties: an_errored_slave_is_never", "--semantics", typed
+    result = run(*arguments, *detail)
+    assert f" resolve --semantics {typed} " in result.stdout
+    assert other not in result.stdout
+    _, _, *again = shlex.split(result.stdout.splitlines()[-1].removeprefix("Reproduce with: "))
+    report = json_report(*again)
+    assert (report["refuted"], report["semantics"]) == (1, "seed")
+    assert "original" not in json.dumps(report["answers"])

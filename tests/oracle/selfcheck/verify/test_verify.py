@@ -694,3 +694,23 @@ def test_a_record_is_read_as_an_editor_saves_it_unless_a_field_has_a_wrong_type(
     text = json.dumps(record._asdict() | change, indent=1)
     (evidence.LAST / "holds.json").write_text(text, encoding="utf-8-sig", newline="\r\n")
     assert [*evidence.read(evidence.LAST)] == ([] if change else [record])
+
+
+def test_a_plain_pass_keeps_the_checks_that_the_step_left_out() -> None:
+    program = "print('3 agreed'); print('passed with restrictions: no log')"
+    _, screen = run(Step("restricted", ("python", "-c", program), 60, about="It agrees"))
+    assert "no log" in screen
+    assert "3 agreed" not in screen
+
+
+@pytest.mark.slow
+def test_a_named_step_shows_internal_names_only_in_verbose_text_and_in_reports(monkeypatch, tmp_path) -> None:
+    step = Step("laws", (*known.PROVE, "counting"), 60, about="The laws hold")
+    monkeypatch.setattr(known, "STEPS", (step,))
+    plain = command("laws", "--json", tmp_path / "report.json").stdout
+    [reported] = json.loads((tmp_path / "report.json").read_text())["steps"]
+    assert step.about in plain
+    assert "counting" not in plain
+    assert "CPU-seconds; only the named obligations (counting)" in reported["said"]
+    assert " s  counting: " in reported["output"]
+    assert "(counting)" in command("laws", "--verbose").stdout
