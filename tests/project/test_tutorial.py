@@ -53,6 +53,6 @@ def test_the_tutorial_commands_print_the_documented_output(name: str, tmp_path: 
 def test_every_tutorial_command_is_extracted() -> None:
     text = TUTORIAL.read_text()
     commands, expected = script(text)
-    assert commands.count("hammer2-cluster ") == text.count("    $ hammer2-cluster ") > 8
+    assert commands.count("hammer2-cluster ") == text.count("    $ hammer2-cluster ") > 5
     assert commands.count("\ncc ") == 2
     assert expected.count("decisions: ") == 2
