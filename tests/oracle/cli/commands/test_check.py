@@ -149,7 +149,7 @@ def test_a_divergence_is_drawn_as_a_row_of_slots(tmp_path: Path) -> None:
         "    focus: expected slot 2, got slot 0",
         "    error: expected 0, got 1",
         "1 record: 0 agreed, 1 diverged",
-        f"Reproduce with: {pasted('check', '--semantics', 'seed', str(path))}",
+        f"Reproduce with: {pasted('check', '--semantics', 'original', str(path))}",
     ]
 
 
