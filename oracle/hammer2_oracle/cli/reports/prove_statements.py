@@ -168,7 +168,7 @@ def statement_of(name: str) -> Statement:
 def scope(statements: Iterable[Statement]) -> str:
     """Name the sizes or occasions of some obligations: ``for 0 and 8 nodes``, ``for lock and lookup``."""
     statements = list(statements)
-    occasions = [*dict.fromkeys(each.occasion for each in statements if each.occasion)]
+    occasions = [*dict.fromkeys(name for each in statements for name in each.occasion.split(", ") if name)]
     sizes = {each.size for each in statements if each.size}
     if occasions or not sizes:
         return f"for {listed(occasions)}" if occasions else ""
