@@ -1,4 +1,7 @@
-"""The progress display of every command: one transient line on standard error, if that is a terminal."""
+"""The progress display of every command: one transient line on standard error, if that is a terminal.
+
+Only an update redraws the line. A thread for that would be unsafe, because many commands fork while they show progress.
+"""
 
 import os
 import sys
@@ -10,6 +13,9 @@ from typing import Final, Protocol
 from hammer2_proofs.support.optional import missing
 
 REDRAW_SECONDS: Final = 0.2
+"""The least average time between two redraws."""
+_SPARE_REDRAWS: Final = 10
+"""Further redraws, so that an update which follows another at once is still shown during the long work after it."""
 
 
 class Update(Protocol):
@@ -19,6 +25,23 @@ class Update(Protocol):
         """Count more completed work, and replace the text if one is given."""
 
 
+class _Pace:
+    """The time since a display began, and the limit on its redraws."""
+
+    def __init__(self) -> None:
+        self._started = time.monotonic()
+        self._redraws = 0
+
+    @property
+    def seconds(self) -> float:
+        return time.monotonic() - self._started
+
+    def allows_redraw(self) -> bool:
+        is_due = (self._redraws - _SPARE_REDRAWS) * REDRAW_SECONDS <= self.seconds
+        self._redraws += is_due
+        return is_due
+
+
 class _PlainLine:
     """The display of the small install, which lacks rich."""
 
@@ -26,15 +49,14 @@ class _PlainLine:
         self._text = text
         self._total = total
         self._done = 0
-        self._started = self._drawn = time.monotonic()
+        self._pace = _Pace()
 
     def update(self, advance: int = 0, text: str | None = None) -> None:
         self._done += advance
         self._text = text or self._text
-        if (now := time.monotonic()) - self._drawn >= REDRAW_SECONDS:
-            self._drawn = now
+        if self._pace.allows_redraw():
             share = f", {self._done / self._total:.0%}" if self._total else ""
-            self.draw(f"{self._text}{share}, {now - self._started:.0f} s")
+            self.draw(f"{self._text}{share}, {self._pace.seconds:.0f} s")
 
     def draw(self, line: str) -> None:
         """Overwrite the line, and return to its start."""
@@ -44,7 +66,7 @@ class _PlainLine:
 
 @contextmanager
 def progress_display(text: str, total: int | None = None, *, in_bytes: bool = False) -> Iterator[Update]:
-    """Show the text and the elapsed time, or a bar and the remaining time if the total is known."""
+    """Show the text. Each update adds the elapsed time, or a bar and the remaining time if the total is known."""
     if sys.stderr is None or not sys.stderr.isatty():
         yield lambda advance=0, text=None: None  # noqa: ARG005 - the names belong to the protocol
         return
@@ -62,11 +84,17 @@ def progress_display(text: str, total: int | None = None, *, in_bytes: bool = Fa
         columns += [progress.BarColumn(), *([] if in_bytes else [progress.MofNCompleteColumn()])]
     if in_bytes:
         columns += [progress.DownloadColumn(), progress.TransferSpeedColumn()]
-    columns.append(progress.TimeElapsedColumn() if total is None else progress.TimeRemainingColumn())
+    columns.append(progress.TextColumn("{task.fields[elapsed]}") if total is None else progress.TimeRemainingColumn())
     # Output that goes to a pipe must not be diverted to the terminal.
     shared = sys.stdout is not None and sys.stdout.isatty()
     with progress.Progress(
-        *columns, console=console.Console(stderr=True), transient=True, redirect_stdout=shared
+        *columns, console=console.Console(stderr=True), auto_refresh=False, transient=True, redirect_stdout=shared
     ) as display:
-        task = display.add_task(text, total=total)
-        yield lambda advance=0, text=None: display.update(task, advance=advance, description=text)
+        task = display.add_task(text, total=total, elapsed="")
+        pace = _Pace()
+
+        def update(advance: int = 0, text: str | None = None) -> None:
+            elapsed = f"{pace.seconds:.0f} s"
+            display.update(task, advance=advance, description=text, elapsed=elapsed, refresh=pace.allows_redraw())
+
+        yield update
