@@ -50,6 +50,8 @@ class Run:
     """The restrictions that the arguments impose."""
     repeated: Sequence[Result] = ()
     """The results of the steps that ``--changed`` would have skipped."""
+    own_cpu_seconds: float = 0
+    """The CPU time of `verify` itself, most of which goes into hashing the inputs of the steps."""
 
     @property
     def restrictions(self) -> list[Restriction]:
@@ -70,8 +72,8 @@ class Run:
 
     @property
     def cpu_seconds(self) -> float:
-        """The CPU time of all steps."""
-        return sum(result.cpu_seconds for result in self.results)
+        """The CPU time of all steps, and of `verify` itself."""
+        return self.own_cpu_seconds + sum(result.cpu_seconds for result in self.results)
 
     def passed(self, name: str) -> bool:
         """Return whether the whole step of that name ran and passed."""
@@ -95,6 +97,7 @@ def run_steps(
     ``announce`` gets each result at once, with a count such as "3/9".
     """
     started = time.monotonic()
+    cpu_at_start = time.process_time()
     stopper = process.Stopper()
     done: dict[Step, Result] = {}
     if changed:
@@ -104,6 +107,7 @@ def run_steps(
     runnable = [step for step in dict.fromkeys(steps) if not step.obstacle and step not in done]
     queue = JobQueue(runnable, jobs, show_failure)
     repeated: list[Result] = []
+    ended: set[Step] = set()  # such a step keeps its job while its result is stored
     reused = len(done)
     announcing = Lock()
     storing = Lock()  # or two threads would parse the same sources
@@ -128,6 +132,7 @@ def run_steps(
             result = run_on(cluster, step, stopper, partial(say, step))
         else:
             result = process.run(step, stopper, partial(say, step), queue)
+        ended.add(step)
         if keep:
             report(step, _as_kept(result, is_stored=store(result, before)))
         else:
@@ -140,13 +145,14 @@ def run_steps(
                 perform(step)
 
     def show_progress() -> None:
-        names = ", ".join(step.name for step in queue.busy) or "nothing"
-        running = f"now running {names} ({counted(queue.started, 'task')} started so far)"
+        names = ", ".join(step.name for step in queue.busy if step not in ended)
+        work = f"now running {names}" if names else "storing results"
+        running = f"{work} ({counted(queue.started, 'task')} started so far)"
         with announcing:
             update(0, running)
             if not sys.stderr.isatty():
-                ended = f"{len(done) - reused} of {counted(len(runnable), 'step')} finished"
-                click.echo(f"verify: {ended} after {time.monotonic() - started:.0f} s; {running}", err=True)
+                finished = f"{len(done) - reused} of {counted(len(runnable), 'step')} finished"
+                click.echo(f"verify: {finished} after {time.monotonic() - started:.0f} s; {running}", err=True)
 
     share = "" if len(runnable) == len(steps) else f"{len(runnable)} of "
     click.echo(f"verify: running {share}{counted(len(steps), 'step')}, {counted(jobs, 'task')} at a time", err=True)
@@ -155,7 +161,8 @@ def run_steps(
         _await([threads.submit(perform_in_turn, step) for step in runnable], show_progress)
     not_run = {step: step.obstacle or "interrupted" for step in steps if step not in done}
     results = [done[step] for step in steps if step in done]
-    return Run(results, not_run, time.monotonic() - started, repeated=repeated)
+    own_cpu_seconds = time.process_time() - cpu_at_start
+    return Run(results, not_run, time.monotonic() - started, repeated=repeated, own_cpu_seconds=own_cpu_seconds)
 
 
 def show_failure(step: Step, rule: str) -> None:

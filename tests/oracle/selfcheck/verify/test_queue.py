@@ -3,6 +3,7 @@
 import fcntl
 import os
 import signal
+import time
 from itertools import accumulate
 from pathlib import Path
 from textwrap import dedent, indent
@@ -14,6 +15,7 @@ from hammer2_oracle.selfcheck.verify.step import Stage, Step
 from hammer2_oracle.selfcheck.verify.steps import level
 from hammer2_oracle.selfcheck.verify.subjects import steps_for
 from hammer2_oracle.terminal.status import ExitStatus
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -140,6 +142,37 @@ def test_a_log_gets_progress_while_no_step_ends(monkeypatch):
     monkeypatch.setattr(runner, "PROGRESS_SECONDS", 0.05)
     monkeypatch.setattr(runner.click, "echo", lambda line, **_: LOG.write_text(line))
     assert runner.run_steps([in_pieces("search", "wait_for('search')", 1)]).status is ExitStatus.AGREE
+
+
+def test_the_reported_cpu_time_includes_the_storing_of_results(monkeypatch):
+    def store(*_, keep):
+        began = time.process_time()
+        while time.process_time() < began + 0.2:
+            pass
+        return keep
+
+    monkeypatch.setattr(runner, "_store", store)
+    run = runner.run_steps([whole("proof", Stage.PROOFS)])
+    assert run.cpu_seconds >= run.results[0].cpu_seconds + 0.2
+
+
+@pytest.mark.parametrize("keep", [False, True])
+def test_a_step_is_not_shown_as_running_while_its_result_is_stored(monkeypatch, keep):
+    lines = []
+    while_storing = []
+
+    def store(*_, keep):
+        first = len(lines) + 1  # one line may have been composed already
+        wait_until(lambda: len(lines) > first)
+        while_storing.append(lines[first])
+        return keep
+
+    monkeypatch.setattr(runner, "_store", store)
+    monkeypatch.setattr(runner, "PROGRESS_SECONDS", 0.01)
+    monkeypatch.setattr(runner.click, "echo", lambda line, **_: lines.append(line))
+    runner.run_steps([whole("proof", Stage.PROOFS)], keep=keep)
+    [line] = while_storing
+    assert "proof" not in line
 
 
 @pytest.mark.parametrize(("gibibytes", "jobs"), [(0.5, [1, 1, 1]), (4, [6, 3, 1]), (16, [16, 15, 3]), (99, [16] * 3)])

@@ -362,7 +362,7 @@ def test_the_json_report_lists_each_step_with_its_status_and_summary() -> None:
         ("refuted", FAILED, "F01 [found]"),
     ]
     assert document["not_run"] == []
-    assert document["cpu_seconds"] == sum(step["cpu_seconds"] for step in document["steps"])
+    assert document["cpu_seconds"] > sum(step["cpu_seconds"] for step in document["steps"])
     assert all(step["memory"] > 2**20 for step in document["steps"])
 
 
