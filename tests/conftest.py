@@ -30,6 +30,8 @@ from hammer2_proofs.support.options import usable_cores
 from tests.support.clock_kit import CLOCK
 from tests.support.sharing import made_once
 
+pytest_plugins = ["tests.support.optional_packages"]
+
 
 class Examples(DirectoryBasedExampleDatabase):
     """The database of failing examples. It also detects whether a saved example was replayed exactly."""

@@ -2,7 +2,11 @@
 
 The argument names a ``Scope``, so that a target installs no more than it needs. A stamp in `.venv` records the Python
 version, the directory, a hash of the lock file and `pyproject.toml`, and the scope. A different Python or directory
-recreates `.venv`. A different hash or a larger scope installs into the existing one.
+recreates `.venv`, and so does the loss of its interpreter. A different hash or a larger scope installs into the
+existing one.
+
+An optional package that cannot be installed does not stop the target. The stamp lists it, so that every run names it
+without repeating a build that has failed.
 """
 
 import contextlib
@@ -13,19 +17,25 @@ import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from enum import IntEnum
+from functools import cache
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 ENVIRONMENT = ROOT / ".venv"
 PYTHON = ENVIRONMENT / "bin" / "python"
 STAMP = ENVIRONMENT / "hammer2-cluster.stamp"
+LOG = "optional-packages.log"
 LOCK_FILE = ROOT / "requirements-dev.lock"
 PROJECT = "hammer2-cluster (pyproject.toml)"
 """The lock file gives this as the reason for a direct dependency."""
+DEVELOPMENT_GROUP = "hammer2-cluster (pyproject.toml:dev)"
 BUILD_TOOLS = frozenset({"hatchling", "editables"})
-NOT_FOR_ORIGINAL = frozenset({"cvc5", "llvmlite", "lz4", "numba", "pycparser", "python-sat"})
+TEST_RUNNER = frozenset({"pytest", "pytest-timeout", "pytest-xdist"})
+OPTIONAL = frozenset({"cvc5", "llvmlite", "lz4", "numba", "python-sat"})
+"""`make verify` and `make test` work without these, and without the development tools other than the test runner."""
+NOT_FOR_ORIGINAL = OPTIONAL | {"pycparser"}
 
 
 class Scope(IntEnum):
@@ -39,19 +49,28 @@ class Scope(IntEnum):
     """Also for the tests, the linters and the manual."""
 
 
-def requirements(scope: Scope) -> str:
-    """Return the entries of the lock file that a scope needs. Their "via" comments say which package needs which."""
-    text = LOCK_FILE.read_text()
-    if scope is Scope.DEVELOPMENT:
-        return text
-    names = {entry: entry.partition("==")[0] for entry in re.split(r"(?m)^(?=\w)", text)}
-    reasons = {entry: set(re.findall(r"(?m)^ +# +(?:via )?(.+)", entry)) for entry in names}
-    wanted = {name for entry, name in names.items() if PROJECT in reasons[entry]} | BUILD_TOOLS
+@cache
+def locked() -> list[tuple[str, set[str], str]]:
+    """Return each entry of the lock file: the package, what needs it by the "via" comments, and the text."""
+    entries = re.split(r"(?m)^(?=\w)", LOCK_FILE.read_text())
+    return [(text.partition("==")[0], set(re.findall(r"(?m)^ +# +(?:via )?(.+)", text)), text) for text in entries]
+
+
+def needed_by(users: set[str]) -> set[str]:
+    """Return the direct dependencies of these packages or groups."""
+    return {name for name, reasons, _ in locked() if reasons & users}
+
+
+def packages_of(scope: Scope) -> tuple[set[str], set[str]]:
+    """Return the required and the optional packages of a scope, without their dependencies."""
+    wanted = needed_by({PROJECT}) | BUILD_TOOLS
     if scope is Scope.ORIGINAL:
         wanted -= NOT_FOR_ORIGINAL
-    while indirect := {name for entry, name in names.items() if reasons[entry] & wanted} - wanted:
-        wanted |= indirect
-    return "".join(entry for entry, name in names.items() if name in wanted)
+    required = wanted - OPTIONAL
+    if scope is Scope.DEVELOPMENT:
+        required |= TEST_RUNNER
+        wanted |= needed_by({DEVELOPMENT_GROUP})
+    return required, wanted - required
 
 
 def interpreter() -> str:
@@ -67,8 +86,16 @@ def contents() -> str:
 
 
 def stamped() -> list[str]:
-    """Return the lines of the stamp, or none if `.venv` is missing or unfinished."""
-    return STAMP.read_text().splitlines() if STAMP.exists() else []
+    """Return the lines of the stamp, or none if `.venv` is missing, unfinished or without a working Python."""
+    return STAMP.read_text().splitlines() if STAMP.exists() and has_python() else []
+
+
+def has_python() -> bool:
+    """Return whether the Python of `.venv` starts. It is only a link to one that may have been removed."""
+    try:
+        return subprocess.call([PYTHON, "-I", "-c", ""], stderr=subprocess.DEVNULL) == 0
+    except OSError:
+        return False
 
 
 @contextlib.contextmanager
@@ -79,43 +106,58 @@ def alone() -> Iterator[None]:
         yield
 
 
-def install_with_uv(uv: str, selection: Path, scope: Scope) -> None:
-    """Install the selected packages, and then the project."""
-    command = [uv, "--quiet", "pip", "install", "--python", str(PYTHON)]
-    compilation = [] if scope is Scope.ORIGINAL else ["--compile-bytecode"]
-    _install(command, selection, compilation)
-
-
 def add_pip() -> None:
     """Add pip to a `.venv` that was made for uv."""
     if not PYTHON.with_name("pip").exists():
         subprocess.run([PYTHON, "-I", "-m", "ensurepip", "--default-pip"], stdout=subprocess.DEVNULL, check=True)
 
 
-def install_with_pip(selection: Path, scope: Scope) -> None:
-    """Install the selected packages, and then the project."""
-    add_pip()
-    command = [str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install"]
-    # Compiling takes most of the time, and the first run compiles the few modules that it imports.
-    _install(command, selection, ["--no-compile" if scope is Scope.ORIGINAL else "--compile"])
+def selecting(packages: Collection[str]) -> list[str]:
+    """Return the arguments of an installer for the locked versions of the packages, and of all that they need."""
+    wanted = set(packages)
+    while indirect := needed_by(wanted) - wanted:
+        wanted |= indirect
+    selection = ENVIRONMENT / "requirements.txt"
+    selection.write_text("".join(text for name, _, text in locked() if name in wanted))
+    return ["--require-hashes", "--requirement", str(selection)]
 
 
-def _install(command: list[str], selection: Path, options: list[str]) -> None:
-    # Both installers build a package that has no wheel for this system or this Python.
-    subprocess.run([*command, *options, "--require-hashes", "--requirement", selection], cwd=ROOT, check=True)
-    subprocess.run([*command, "--no-build-isolation", "--no-deps", "--editable", "."], cwd=ROOT, check=True)
+def install_required(packages: Collection[str], *, compiles: bool) -> list[str]:
+    """Install the packages and the project with uv, or else with pip. Return the command of that installer."""
 
+    def install_with(*installer: str) -> list[str]:
+        # Both installers build a package that has no wheel for this system or this Python.
+        subprocess.run([*installer, *selecting(packages)], cwd=ROOT, check=True)
+        subprocess.run([*installer, "--no-build-isolation", "--no-deps", "--editable", "."], cwd=ROOT, check=True)
+        return [*installer]
 
-def install(selection: Path, scope: Scope) -> None:
-    """Use uv if it is on the PATH, and pip if it is not or if it fails."""
     if uv := shutil.which("uv"):
+        options = ["--compile-bytecode"] if compiles else []
         try:
-            install_with_uv(uv, selection, scope)
+            return install_with(uv, "--quiet", "pip", "install", "--python", str(PYTHON), *options)
         except (subprocess.CalledProcessError, OSError):
             print("uv has failed; trying pip ...", file=sys.stderr)
-        else:
-            return
-    install_with_pip(selection, scope)
+    add_pip()
+    option = "--compile" if compiles else "--no-compile"
+    return install_with(str(PYTHON), "-m", "pip", "--disable-pip-version-check", "-qq", "install", option)
+
+
+def install_optional(packages: Collection[str], installer: list[str]) -> list[str]:
+    """Install as many of the packages as possible, and return the others."""
+    with (ENVIRONMENT / LOG).open("w") as log:
+
+        def succeeds(*arguments: str) -> bool:
+            try:
+                subprocess.run([*installer, *arguments], cwd=ROOT, stdout=log, stderr=log, check=True)
+            except subprocess.CalledProcessError:
+                return False
+            return True
+
+        # The first attempt builds nothing, because one failure would waste the other builds.
+        if not packages or succeeds("--only-binary", ":all:", *selecting(packages)):
+            return []
+        print("Installing the optional packages one by one, and building those without a wheel ...", file=sys.stderr)
+        return [package for package in sorted(packages) if not succeeds(*selecting([package]))]
 
 
 def refresh(scope: Scope) -> None:
@@ -129,29 +171,49 @@ def refresh(scope: Scope) -> None:
         subprocess.run([base, "-m", "venv", "--clear", *options, ENVIRONMENT], check=True)
     else:
         print("Updating .venv from requirements-dev.lock ...", file=sys.stderr)
-    selection = ENVIRONMENT / "requirements.txt"
-    selection.write_text(requirements(scope))
-    install(selection, scope)
+    required, optional = packages_of(scope)
+    # Compiling takes most of the time, and the first run compiles the few modules that it imports.
+    installer = install_required(required, compiles=scope is not Scope.ORIGINAL)
+    absent = install_optional(optional, installer)
     if scope is Scope.DEVELOPMENT:  # the tests of packaging use it
         add_pip()
-    STAMP.write_text(f"{interpreter()}\n{contents()}\n{scope.name}\n")
+    STAMP.write_text("".join(f"{line}\n" for line in (interpreter(), contents(), scope.name, *absent)))
+
+
+def prepare(asked: Scope) -> list[str]:
+    """Refresh `.venv` if it is not current. Return the optional packages of the scope that it lacks."""
+    stamp = stamped()
+    # Keep a larger scope, so that an update leaves no package at an old version.
+    scope = max([asked, *(installed for installed in Scope if installed.name in stamp)])
+    if stamp[:3] != [interpreter(), contents(), scope.name]:
+        refresh(scope)
+        stamp = stamped()
+    _, optional = packages_of(asked)
+    return sorted(optional.intersection(stamp))
 
 
 def main(scope: Scope = Scope.DEVELOPMENT) -> int:
-    """Refresh `.venv` if it is not current; return the exit status."""
+    """Prepare `.venv`, and name what it lacks. Return the exit status."""
     try:
         with alone():
-            # Keep a larger scope, so that an update leaves no package at an old version.
-            scope = max([scope, *(installed for installed in Scope if installed.name in stamped())])
-            if stamped() != [interpreter(), contents(), scope.name]:
-                refresh(scope)
+            absent = prepare(scope)
     except subprocess.CalledProcessError as error:
         print(f"Could not make .venv: this command failed: {' '.join(map(str, error.cmd))}", file=sys.stderr)
+        print("If a package could not be built, see the compilers in docs/how-to/install.md.", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
         print("Stopped: .venv is unfinished, the next make goes on.", file=sys.stderr)
         return 1
-    return 0
+    if not absent:
+        return 0
+    is_fatal = bool(os.environ.get("REQUIRE_TOOLS"))
+    effect = "Stopping, because REQUIRE_TOOLS is set and" if is_fatal else "Continuing, although"
+    print(
+        f"{effect} these optional packages could not be installed: {', '.join(absent)}. "
+        f"See .venv/{LOG}, and remove .venv to try again.",
+        file=sys.stderr,
+    )
+    return int(is_fatal)
 
 
 if __name__ == "__main__":

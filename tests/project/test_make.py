@@ -8,11 +8,15 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 import environment
 from hammer2_oracle.cli import COMMANDS
+from hammer2_oracle.selfcheck.verify.steps import level
+from hammer2_oracle.selfcheck.verify.subjects import steps_for
+from tests.support import optional_packages
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
@@ -165,19 +169,32 @@ def test_every_program_that_a_target_runs_exists(make: Make, target: str) -> Non
 
 
 @pytest.fixture
-def commands(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
+def index() -> SimpleNamespace:
+    """The packages that have no wheel, those that cannot be built either, and those that have been installed."""
+    return SimpleNamespace(without_wheel=set(), unavailable=set(), installed=set())
+
+
+@pytest.fixture
+def commands(clone: Path, index: SimpleNamespace, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     """Record the commands that would create the environment in a copy of the project."""
     ran: list[str] = []
 
     def pretend(command: list[str | Path], **_: object) -> None:
         ran.append(" ".join(str(part) for part in command))
         if "venv" in command:
-            (clone / ".venv").mkdir(exist_ok=True)
+            (clone / ".venv" / "bin" / "python").unlink(missing_ok=True)
+            script(clone / ".venv" / "bin" / "python", "")
             if "--without-pip" not in command:
                 script(clone / ".venv" / "bin" / "pip", "")
         if "broken" in Path(command[0]).parts:
             raise subprocess.CalledProcessError(2, command)
+        if "--requirement" in command:
+            asked = set(re.findall(r"(?m)^(\S+)==", Path(command[-1]).read_text()))
+            if asked & index.unavailable or ("--only-binary" in command and asked & index.without_wheel):
+                raise subprocess.CalledProcessError(1, command)
+            index.installed |= asked
 
+    monkeypatch.delenv("REQUIRE_TOOLS", raising=False)
     monkeypatch.setenv("PATH", str(clone / "bin"))
     monkeypatch.setattr(environment, "PYTHON", clone / ".venv" / "bin" / "python")
     monkeypatch.setattr(subprocess, "run", pretend)
@@ -190,13 +207,19 @@ def commands(clone: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
 
 def kinds(commands: list[str]) -> list[str]:
     """Summarize each command in one word."""
-    words = {"venv --clear": "make", "--require-hashes": "install", "--editable": "link", "ensurepip": "add pip"}
+    words = {
+        "venv --clear": "make",
+        "--only-binary": "optional",
+        "--require-hashes": "install",
+        "--editable": "link",
+        "ensurepip": "add pip",
+    }
     return [next(word for part, word in words.items() if part in command) for command in commands]
 
 
 def test_a_missing_environment_is_made_and_a_current_one_left_alone(commands: list[str]) -> None:
     assert environment.main() == 0
-    assert kinds(commands) == ["make", "install", "link"]
+    assert kinds(commands) == ["make", "install", "link", "optional"]
     commands.clear()
     assert environment.main() == 0
     assert commands == []
@@ -208,7 +231,7 @@ def test_uv_installs_with_the_hashes_if_it_is_on_the_path(commands, clone):
     assert kinds(commands) == ["make", "install", "link"]
     assert [command.split()[0] for command in commands[1:]] == [str(uv)] * 2
     assert environment.main(environment.Scope.DEVELOPMENT) == 0
-    assert kinds(commands[3:]) == ["install", "link", "add pip"]
+    assert kinds(commands[3:]) == ["install", "link", "optional", "add pip"]
 
 
 def test_pip_takes_over_if_uv_fails(commands, clone, monkeypatch):
@@ -225,7 +248,7 @@ def test_a_dependency_change_updates_the_environment(commands: list[str], clone:
     with (clone / name).open("a") as file:
         file.write("# changed\n")
     environment.main()
-    assert kinds(commands) == ["install", "link"]
+    assert kinds(commands) == ["install", "link", "optional"]
 
 
 @pytest.mark.parametrize(
@@ -244,19 +267,80 @@ def test_a_target_asks_for_the_packages_that_it_needs(make, clone, arguments, sc
     assert f"tools/environment.py {scope}\n" in make(clone, *arguments, "PYTHON=echo").stdout
 
 
-def test_a_larger_scope_is_added_and_a_smaller_one_changes_nothing(commands, clone):
+def test_a_larger_scope_is_added_and_a_smaller_one_changes_nothing(commands, index):
     def installed_for(scope):
         commands.clear()
         environment.main(scope)
-        return set(re.findall(r"(?m)^(\S+)==", (clone / ".venv" / "requirements.txt").read_text()))
+        return {*index.installed}
 
     first = installed_for(environment.Scope.ORIGINAL)
     assert first >= {"z3-solver", "crosshair-tool", "hatchling", "icontract", "asttokens", "six"}
     assert first.isdisjoint({"cvc5", "llvmlite", "pytest", "mypy", "babel"})
     assert installed_for(environment.Scope.COMMANDS) >= first | {"cvc5", "llvmlite"}
-    assert kinds(commands) == ["install", "link"]
+    assert kinds(commands) == ["install", "link", "optional"]
     installed_for(environment.Scope.ORIGINAL)
     assert commands == []
+
+
+def test_the_largest_scope_installs_the_whole_lock_file(commands, index, clone):
+    assert environment.main() == 0
+    assert index.installed == set(re.findall(r"(?m)^(\S+)==", (clone / "requirements-dev.lock").read_text()))
+    assert kinds(commands).count("optional") == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_uv", [False, True])
+def test_optional_packages_that_cannot_be_installed_are_named_on_every_run(commands, index, clone, capsys, has_uv):
+    if has_uv:
+        script(clone / "bin" / "uv", "")
+    index.unavailable = {"cvc5", "llvmlite", "watchdog"}
+    index.without_wheel = {"lz4"}
+    absent = ": cvc5, llvmlite, mkdocs, mkdocs-material, mkdocstrings-python, numba. "
+    assert environment.main() == 0
+    assert absent in capsys.readouterr().err.splitlines()[-1]
+    assert index.installed >= {"z3-solver", "pytest", "lz4", "python-sat", "mypy"}
+    commands.clear()
+    assert environment.main() == 0
+    [line] = capsys.readouterr().err.splitlines()
+    assert absent in line
+    assert environment.main(environment.Scope.ORIGINAL) == 0
+    assert (commands, capsys.readouterr().err) == ([], "")
+
+
+@pytest.mark.usefixtures("commands")
+def test_a_missing_optional_package_is_an_error_where_the_tools_are_required(index, monkeypatch, capsys):
+    index.unavailable = {"cvc5"}
+    monkeypatch.setenv("REQUIRE_TOOLS", "1")
+    assert environment.main(environment.Scope.COMMANDS) == 1
+    assert ": cvc5. " in capsys.readouterr().err
+
+
+@pytest.mark.usefixtures("commands")
+@pytest.mark.parametrize("package", ["z3-solver", "pytest"])
+def test_a_missing_required_package_is_an_error(index, package):
+    index.unavailable = {package}
+    assert environment.main() == 1
+    assert not environment.STAMP.exists()
+
+
+def test_the_steps_of_make_verify_need_no_package_that_it_leaves_out():
+    steps = steps_for(["original"], level(deep=False, nightly=False), deep=False)
+    assert {package for step in steps for package in step.needs} == set()
+
+
+def test_the_tests_know_every_package_that_may_be_left_out():
+    _, optional = environment.packages_of(environment.Scope.DEVELOPMENT)
+    assert set(optional_packages.PACKAGES.values()) == optional - {"types-jsonschema"}  # it has no module
+
+
+def remove_python(clone: Path, _: pytest.MonkeyPatch) -> None:
+    python = clone / ".venv" / "bin" / "python"
+    python.unlink()
+    python.symlink_to(clone / "removed")
+
+
+def break_python(clone: Path, _: pytest.MonkeyPatch) -> None:
+    script(clone / ".venv" / "bin" / "python", "exit 127")
 
 
 def change_python(_: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -272,7 +356,7 @@ def move_directory(clone: Path, _: pytest.MonkeyPatch) -> None:
     stamp.write_text(stamp.read_text().replace(str(clone), "/elsewhere"))
 
 
-@pytest.mark.parametrize("change", [change_python, remove_stamp, move_directory])
+@pytest.mark.parametrize("change", [remove_python, break_python, change_python, remove_stamp, move_directory])
 def test_an_environment_that_cannot_be_updated_is_recreated(
     commands: list[str],
     clone: Path,
@@ -283,7 +367,7 @@ def test_an_environment_that_cannot_be_updated_is_recreated(
     commands.clear()
     change(clone, monkeypatch)
     environment.main()
-    assert kinds(commands) == ["make", "install", "link"]
+    assert kinds(commands) == ["make", "install", "link", "optional"]
 
 
 def fail(command: list[str], **_: object) -> None:
@@ -298,7 +382,7 @@ def test_a_failed_installation_says_so_and_is_repeated_next_time(
         assert environment.main() == 1
     assert "Could not make .venv: this command failed:" in capsys.readouterr().err
     assert environment.main() == 0
-    assert kinds(commands) == ["make", "install", "link"]
+    assert kinds(commands) == ["make", "install", "link", "optional"]
 
 
 def test_a_failed_update_invalidates_the_environment(
@@ -314,7 +398,7 @@ def test_a_failed_update_invalidates_the_environment(
     lock_file.write_text(before)
     commands.clear()
     environment.main()
-    assert kinds(commands) == ["make", "install", "link"]
+    assert kinds(commands) == ["make", "install", "link", "optional"]
 
 
 def test_the_workflow_runs_the_same_make_commands_as_the_script() -> None:

@@ -4,12 +4,12 @@ import json
 import lzma
 import tarfile
 
-import pytest
 from click.testing import CliRunner
 from fastcrc import crc32
 from xxhash import xxh64_intdigest
 
 from hammer2_oracle.cli import main
+from tests.support.optional_packages import needs_packages
 from tests.support.paths import ROOT
 
 SAMPLES = ROOT / "tests/oracle/image/samples"
@@ -31,7 +31,7 @@ class Disk:
     def __init__(self, name, directory, source=SAMPLES / "disks"):
         self.path, self.archive, self.undo = directory / f"{name or 'disk'}.img", source / f"{name}.tar.xz", []
         if name:
-            pytest.importorskip("lz4", reason="the sample images need lz4: pip install lz4")
+            needs_packages("lz4")
             with tarfile.open(self.archive) as archive:
                 archive.extractall(directory, filter="data")
         self.path.touch()

@@ -6,8 +6,9 @@ from bench._volume import write_volume
 from hammer2_oracle.image import Image, fsck
 from hammer2_oracle.image.layout import name_hash
 from tests.support.image_kit import Disk, Sample
+from tests.support.optional_packages import needs_packages
 
-pytest.importorskip("lz4")
+needs_packages("lz4")
 
 
 def reads(path, action):

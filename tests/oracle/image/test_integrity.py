@@ -7,12 +7,11 @@ import random
 import zlib
 from contextlib import suppress
 
+import lz4.block
 import pytest
 
 from hammer2_oracle.image import Damage, Entry, Image, ImageError, Lost, compare, fsck
 from tests.support.image_kit import Disk, Sample, number, run
-
-lz4_block = pytest.importorskip("lz4.block")
 
 FILE = "/d1/d2/t100000"
 
@@ -54,7 +53,7 @@ def test_cat_stops_before_a_bad_block(tmp_path):
     assert (good.exit_code, bad.exit_code, bad.stdout_bytes) == (0, 1, good.stdout_bytes[:65536])
 
 
-BOMB = lz4_block.compress(bytes(2**20), store_size=False)
+BOMB = lz4.block.compress(bytes(2**20), store_size=False)
 FORGERIES = {
     "outside the image": lambda sample, at: sample.edit_ref(at, 32, number(2**63 + 10)),
     "impossible block size": lambda sample, at: sample.edit_ref(at, 32, b"\x3f"),

@@ -1,0 +1,47 @@
+"""A test that needs a missing optional package is skipped with the reason, unless the tools are required."""
+
+import subprocess
+import sys
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from tests.support.paths import ROOT
+
+FILES = {
+    "conftest.py": "import sys; sys.modules['cvc5'] = sys.modules['z3'] = None",
+    "test_module.py": "import cvc5",
+    "test_functions.py": """
+from tests.support.optional_packages import needs_packages
+
+def test_import():
+    import cvc5
+
+def test_declaration():
+    needs_packages("cvc5")
+
+def test_required_package():
+    import z3
+
+def test_other_failure():
+    assert False
+""",
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_required", [False, True])
+def test_only_the_lack_of_an_optional_package_skips_a_test(tmp_path, monkeypatch, is_required):
+    for name, text in FILES.items():
+        (tmp_path / name).write_text(text)
+    monkeypatch.setenv("REQUIRE_TOOLS", "1" if is_required else "")
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    options = ["-p", "tests.support.optional_packages", "--continue-on-collection-errors", "--junitxml=report.xml"]
+    subprocess.run([sys.executable, "-m", "pytest", *options], cwd=tmp_path, capture_output=True, check=False)
+    cases = ET.parse(tmp_path / "report.xml").iter("testcase")  # noqa: S314 - our own file
+    outcomes = {case.get("name"): case[0] for case in cases}
+    skipped = {name for name, outcome in outcomes.items() if outcome.tag == "skipped"}
+    assert len(outcomes) == 5
+    assert skipped == (set() if is_required else {"test_module", "test_import", "test_declaration"})
+    assert all("cvc5" in outcomes[name].text for name in skipped)
