@@ -6,19 +6,23 @@ permissions:
 jobs:
   lint:
     runs-on: ubuntu-latest
-    container: python:3.11-bookworm
+    container: python:${{ matrix.python }}-bookworm
     timeout-minutes: 15
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.15"]
     steps:
       - uses: actions/checkout@v4
       - run: make lint
   tests:
     runs-on: ubuntu-latest
     container: python:${{ matrix.python }}-bookworm
-    timeout-minutes: 120 # twice the time on two slow cores
+    timeout-minutes: 90 # twice the 45 minutes that all of .ci/run may take on two cores
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.13", "3.14"]
+        python: ["3.11", "3.13", "3.14", "3.15"]
     env:
       REQUIRE_TOOLS: "1" # a test that lacks its tool fails, instead of being skipped
     steps:
@@ -33,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.13", "3.14"]
+        python: ["3.11", "3.13", "3.14", "3.15"]
     steps:
       - uses: actions/checkout@v4
       - run: make verify-all
