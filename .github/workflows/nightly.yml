@@ -7,19 +7,44 @@ permissions:
   contents: read
 jobs:
   deep:
+    name: deep (${{ matrix.part }})
     runs-on: ubuntu-latest
-    timeout-minutes: 300
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      # Each step of `verify --deep` is in one part. A part's stored CPU time is at most a third of the timeout,
+      # so it fits even on one slow core. tests/project/test_nightly.py checks both.
+      matrix:
+        include:
+          - part: tests
+            names: failures-mutation injected-bugs tests
+          - part: protocol
+            names: calibration conditions locking protocol protocol-deep protocol-proofs
+          - part: store
+            names: schedules state-machine survival
+          - part: mutation
+            names: mutation needs operations-mutation wrong-ports
+          - part: interleavings
+            names: interleavings interleavings-random late-nodes real-cluster
+          - part: original
+            names: >-
+              claims contracts every-small-configuration operations original-advice proofs properties quorum
+              recorded-original votes
+          - part: upstream
+            names: >-
+              advice c-example callers check-proofs collect-interleavings collect-random findings recorded-current
+              recorded-real sync-advice sync-orders sync-random
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
           python-version: "3.13"
       - run: sudo apt-get update && sudo apt-get install --yes libjson-c-dev
-      - run: make verify-deep ARGS="--html verify.html"
+      - run: make verify-deep ARGS="${{ matrix.names }} --html verify.html"
       - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: verify
+          name: verify-${{ matrix.part }}
           path: |
             verify.html
             build/evidence

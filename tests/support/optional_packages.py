@@ -30,6 +30,7 @@ PACKAGES: Final = {
     "pysat": "python-sat",
     "ruff": "ruff",
     "uv": "uv",
+    "yaml": "pyyaml",
 }
 """The packages that `make environment` may leave out: the name to install by the name to import."""
 

@@ -175,7 +175,9 @@ def test_a_step_is_not_shown_as_running_while_its_result_is_stored(monkeypatch, 
     assert "proof" not in line
 
 
-@pytest.mark.parametrize(("gibibytes", "jobs"), [(0.5, [1, 1, 1]), (4, [6, 3, 1]), (16, [16, 15, 3]), (99, [16] * 3)])
+@pytest.mark.parametrize(
+    ("gibibytes", "jobs"), [(0.5, [1, 1, 1]), (4, [6, 3, 1]), (7, [12, 6, 2]), (16, [16, 15, 5]), (99, [16] * 3)]
+)
 def test_the_default_jobs_fit_the_memory(monkeypatch, gibibytes, jobs):
     monkeypatch.setattr(queue, "usable_cores", lambda: 16)
     monkeypatch.setattr(queue, "usable_memory", lambda: int(gibibytes * 2**30))
