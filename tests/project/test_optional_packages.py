@@ -9,19 +9,27 @@ import pytest
 from tests.support.paths import ROOT
 
 FILES = {
-    "conftest.py": "import sys; sys.modules['cvc5'] = sys.modules['z3'] = None",
-    "test_module.py": "import cvc5",
+    "conftest.py": """
+from tests.support.optional_packages import PACKAGES
+
+PACKAGES["absent"] = "absent-package"
+""",
+    "test_module.py": "import absent",
     "test_functions.py": """
+from hammer2_proofs.support.optional import missing
 from tests.support.optional_packages import needs_packages
 
 def test_import():
-    import cvc5
+    import absent
+
+def test_search():
+    assert not missing("absent")
 
 def test_declaration():
-    needs_packages("cvc5")
+    needs_packages("absent")
 
 def test_required_package():
-    import z3
+    import required
 
 def test_other_failure():
     assert False
@@ -42,6 +50,6 @@ def test_only_the_lack_of_an_optional_package_skips_a_test(tmp_path, monkeypatch
     cases = ET.parse(tmp_path / "report.xml").iter("testcase")  # noqa: S314 - our own file
     outcomes = {case.get("name"): case[0] for case in cases}
     skipped = {name for name, outcome in outcomes.items() if outcome.tag == "skipped"}
-    assert len(outcomes) == 5
-    assert skipped == (set() if is_required else {"test_module", "test_import", "test_declaration"})
-    assert all("cvc5" in outcomes[name].text for name in skipped)
+    assert len(outcomes) == 6
+    assert skipped == (set() if is_required else {"test_module", "test_import", "test_search", "test_declaration"})
+    assert all("absent-package" in outcomes[name].text for name in skipped)
