@@ -154,6 +154,8 @@ def test_help_needs_no_python_and_names_every_target(make: Make, clone: Path) ->
 
 @pytest.mark.parametrize("target", TARGETS)
 def test_every_program_that_a_target_runs_exists(make: Make, target: str) -> None:
+    if target == "lint":
+        optional_packages.needs_packages("importlinter")
     dry = make(ROOT, "-n", target, f"PYTHON={sys.executable}").stdout
     steps = re.findall(r"(?m)(?:^|= )(\.venv/bin/.*)", dry)
     assert steps, f"make {target} runs nothing"

@@ -29,7 +29,7 @@ FIRST_DESCRIPTOR: Final = 10
 def default_jobs(steps: Sequence[Step]) -> int:
     """Return a job for each usable core, as far as the memory suffices for these steps."""
     if any(step in DEEP_STEPS for step in steps):
-        memory_of_a_job = 3072 * MIB  # the largest search of the explorer stores 1.9 GiB
+        memory_of_a_job = 3072 * MIB  # the largest search of the explorer needs about 2 GiB
     elif all(step.subject is Subject.ORIGINAL and not step.needs for step in steps):
         memory_of_a_job = 512 * MIB
     else:
