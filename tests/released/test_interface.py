@@ -12,6 +12,7 @@ import click
 import pytest
 
 from hammer2_oracle.cli import main
+from tests.support.optional_packages import needs_packages
 from tests.support.paths import ROOT
 
 RELEASES = ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae", "28ad891", "60f7fa0", "32d4cb0"]
@@ -62,6 +63,7 @@ def broken_names(released):
 
 def test_released_names_accept_their_released_arguments():
     """Use a subprocess, because one module loads CrossHair, which disables icontract."""
+    needs_packages("llvmlite", "numba", "pysat")
     program = """
 from tests.released.test_interface import RELEASES, broken_names, interface_of
 print([(release, name) for release in RELEASES for name in broken_names(interface_of(release))])
