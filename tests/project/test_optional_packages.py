@@ -15,6 +15,7 @@ from tests.support.optional_packages import PACKAGES
 PACKAGES["absent"] = "absent-package"
 """,
     "test_module.py": "import absent",
+    "test_declared.py": "from tests.support.optional_packages import needs_packages; needs_packages('absent')",
     "test_functions.py": """
 from hammer2_proofs.support.optional import missing
 from tests.support.optional_packages import needs_packages
@@ -50,6 +51,8 @@ def test_only_the_lack_of_an_optional_package_skips_a_test(tmp_path, monkeypatch
     cases = ET.parse(tmp_path / "report.xml").iter("testcase")  # noqa: S314 - our own file
     outcomes = {case.get("name"): case[0] for case in cases}
     skipped = {name for name, outcome in outcomes.items() if outcome.tag == "skipped"}
-    assert len(outcomes) == 6
-    assert skipped == (set() if is_required else {"test_module", "test_import", "test_search", "test_declaration"})
+    assert len(outcomes) == 7
+    assert skipped == (
+        set() if is_required else {"test_module", "test_declared", "test_import", "test_search", "test_declaration"}
+    )
     assert all("absent-package" in outcomes[name].text for name in skipped)

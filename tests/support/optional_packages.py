@@ -42,7 +42,7 @@ def needs_packages(*modules: str) -> None:
     for module in missing(*modules):
         if os.environ.get("REQUIRE_TOOLS"):
             pytest.fail(f"{_reason(module)} (REQUIRE_TOOLS is set: nothing is skipped)")
-        pytest.skip(_reason(module))
+        pytest.skip(_reason(module), allow_module_level=True)
 
 
 def _reason(module: str) -> str:
