@@ -38,6 +38,8 @@ WRITTEN_BY_OTHERS: Final = 0x060
 
 EDITED: Final = 0x040
 """The offset of the byte that the programs change."""
+ON_DISK: Final = 0x11
+"""Every byte of a stored block that has no other value."""
 UNFILLED: Final = 0xDC
 """Every byte of a block that was allocated, and never filled."""
 
@@ -268,7 +270,7 @@ class Model:
         if chain in self.flushed:
             return self.flushed[chain]
         spec = self.node_of(chain).spec
-        data = bytearray(b"\x11" * max(INODE_BYTES, chain.bytes))
+        data = bytearray([ON_DISK]) * max(INODE_BYTES, chain.bytes)
         # An inode has its OpFlag bits at 0x051, its PFS type at 0x087, the ids of its cluster and PFS at 0x090 and
         # 0x0A0, and its embedded data or block table at 0x200.
         data[0x051] = 1 if spec.embedded else 0

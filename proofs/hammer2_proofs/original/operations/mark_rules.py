@@ -7,7 +7,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
 from hammer2_cluster.original.objects import Chain
-from hammer2_proofs.original.operations.chain_model import EDITED, QUESTIONS, Answered, Model, Node
+from hammer2_proofs.original.operations.chain_model import EDITED, ON_DISK, QUESTIONS, Answered, Model, Node
 from hammer2_spec.vocabulary import BrefType, ChainFlag, PfsType
 
 ALIKE: Final = "All unmarked nodes have taken the same writes"
@@ -25,7 +25,8 @@ class MarkRules:
 
     def __init__(self, model: Model) -> None:
         self._model: Final = model
-        self._first: Final = {chain: self._state(chain) for node in model.nodes for chain in node.chains}
+        self._old_chains: Final = {chain for node in model.nodes for chain in node.chains}
+        self._first: Final = {chain: self._state(chain) for chain in self._old_chains}
         self._marks_before = self._marks()
         self._entries_before = self._entries()
 
@@ -41,6 +42,8 @@ class MarkRules:
         if chain.parent is None:
             return None
         byte = 0 if chain.flags & ChainFlag.INITIAL else (chain.data or self._model.stored(chain))[EDITED]
+        if byte == ON_DISK and chain not in self._old_chains:
+            byte = 0  # the model fills a new chain with either, and the released cases of conform keep that
         return -1 if chain is self._model.node_of(chain).root else chain.bref.key, chain.bytes, byte
 
     def _writes_on(self, node: Node) -> set[Hashable]:

@@ -361,3 +361,29 @@ def test_such_a_member_takes_no_further_write_and_is_not_loaded():
     state.client.load(state.child)
     assert state.child.iocb.chain.data[0x40] == 1
     assert [chain.bytes for _, chain in state.child.members()] == [1024, 2048, 2048]
+
+
+def with_a_new_chain_that_only_node_1_has_filled():
+    state = OperationsMachine()
+    state.begin(seed=0, world="two masters", bad=0)
+    state.open(shared=False)
+    state.create(key=42)
+    state.close_and_keep_the_child()
+    state.copy()
+    state.with_faults({"node 1: wait for a lock": "modified"}).open(shared=False)
+    state.lookup(beg=3, nolock=False, stale=None)
+    return state
+
+
+def test_the_fill_of_a_new_chain_is_no_write():
+    state = with_a_new_chain_that_only_node_1_has_filled()
+    state.edit(byte=0, grow=False, check=None)
+    assert [chain.data[0x40] for _, chain in state.child.members()] == [0, 0]
+
+
+def test_a_byte_of_a_new_chain_that_one_node_lacks_is_reported():
+    state = with_a_new_chain_that_only_node_1_has_filled()
+    state.edit(byte=1, grow=False, check=None)
+    state.child.array[1].chain.data[0x40] = 0
+    with pytest.raises(Violation, match="have taken the same writes"):
+        state.edit(byte=2, grow=False, check=None)
