@@ -1,11 +1,11 @@
 """A writer's memory of the contents that it has seen, which are the bases of its writes."""
 
-import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
+from hammer2_cluster.core import host
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
 from hammer2_cluster.store.replication.outbox.batches import SoftView, pieces_of
 from hammer2_cluster.store.replication.outbox.digests import NO_FILE, UNREADABLE, Digest
@@ -28,7 +28,7 @@ class ClusterMemory:
         self.soft_nodes: Final[set[int]] = set()
         """The nodes that were found to be soft members."""
         self._has_soft_members: Final = has_soft_members
-        self._mutex: Final = threading.RLock()
+        self._mutex: Final = host.current().lock()
         self._online: Final = OrderedDict[bytes, bytes]()
         self._soft: Final = OrderedDict[bytes, _Digests]()
         self._forgotten: Final = ForgottenNames()
