@@ -21,6 +21,7 @@ LOCKED, INODE, ACCESS = ClusterFlag.LOCKED, ClusterFlag.INODE, ClusterFlag.RDHAR
 NO_DATA, UNMODIFIED, UNLOCKED, SHARED = {"data": None}, {"flags": 0}, {"locks": 0}, {"refs": 2}
 
 LOST_FOCUS = {"flags": 0, "focus": None, "lost focus": Chain(4, Blockref(BrefType.INODE))}
+NO_MEMBER = {"empty": True, "focus": "a stranger"}
 
 State = Mapping[str, Any]
 VIOLATIONS: dict[str, tuple[State, State]] = {
@@ -48,9 +49,10 @@ VIOLATIONS: dict[str, tuple[State, State]] = {
     "the_focus_is_modified": ({"first": NO_DATA}, {"first": {**NO_DATA, **UNMODIFIED}}),
     "the_focus_can_be_written": ({}, {"first": NO_DATA}),
     "members_agree_on_what_they_found": ({}, {"second": {"bytes": 2048}}),
-    "access_needs_a_focus": ({"error": Error.IO, "first": UNMODIFIED}, {"error": Error.IO, "focus": None}),
+    "access_needs_a_focus": ({"flags": LOCKED, "focus": None}, {"focus": None}),
+    "has_a_focus": (LOST_FOCUS, {**LOST_FOCUS, "lost focus": None}),
     "has_members": (LOST_FOCUS, {**LOST_FOCUS, "empty": True}),
-    "has_or_has_lost_members": ({**LOST_FOCUS, "empty": True}, {**LOST_FOCUS, "empty": True, "lost focus": None}),
+    "has_or_has_lost_members": ({**LOST_FOCUS, **NO_MEMBER}, {**LOST_FOCUS, **NO_MEMBER, "lost focus": None}),
 }
 
 
@@ -94,7 +96,7 @@ def test_every_rule_is_used_by_a_contract_or_the_checker(rule: str) -> None:
         *(ROOT / "impl/hammer2_cluster").rglob("*.py"),
         *(ROOT / "proofs/hammer2_proofs/original/operations").glob("*.py"),
     ]
-    assert any(re.search(rf"\brules\.{rule}\b", path.read_text()) for path in asking)
+    assert any(re.search(rf"\b(cluster_)?rules\.{rule}\b", path.read_text()) for path in asking)
 
 
 def test_member_with_a_pending_reply_counts_as_absent() -> None:
