@@ -99,12 +99,12 @@ class Errand:
     """The fan-out that awaits the answer, if any."""
     times_lost: int = 0
     """The node's disconnect count as the client knew it. It identifies the mount that the slots refer to."""
-    is_release: bool = False
-    """Whether it is part of a release of all that an operation holds, which is sent at once, however large."""
     performed: bool = False
     """Whether the step ran. It is skipped if its slot is empty."""
     answer: Any = None
     raised: BaseException | None = None
+    is_release: bool = False
+    """Whether it is part of a release of all that an operation holds, which is sent at once, however large."""
 
     @property
     def is_silent(self) -> bool:
