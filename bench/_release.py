@@ -40,15 +40,15 @@ def python_of(version: str) -> Command | None:
 
 
 def checkout_of(version: str) -> Path:
-    """Return a new checkout of a release, with its own tools installed."""
+    """Return a new checkout of a release, with its own tools installed and its tests compiled."""
     directory = Path(tempfile.mkdtemp())
     atexit.register(shutil.rmtree, directory)
     for command in (
         ["git", "clone", "--quiet", "--no-checkout", str(ROOT), "."],
         ["git", "checkout", "--quiet", COMMITS[version]],
-        ["make", "environment"],
+        ["make", "test", "ARGS=--collect-only"],
     ):
-        subprocess.run(command, cwd=directory, check=True)
+        subprocess.run(command, cwd=directory, check=True, stdout=subprocess.DEVNULL)
     return directory
 
 

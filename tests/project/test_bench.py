@@ -66,6 +66,7 @@ def test_an_unknown_benchmark_is_named_together_with_the_known_ones() -> None:
     assert "no benchmark is called 'absent'; there are: only" in finished.stderr
 
 
+@pytest.mark.slow
 def test_the_cost_of_a_command_is_its_time_and_its_cpu_time() -> None:
     spins = "import time\nwhile time.process_time() < 0.2: pass\ntime.sleep(0.2)"
     cost = cost_of([sys.executable, "-c", spins], runs=1)
@@ -123,6 +124,7 @@ def test_missing_comparison_tools_are_reported_and_skipped(
     assert messages == [f"not compared with {name}: apt-get install {name} gcc" for name in ("spin", "rumur")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("states", "agrees"), [(exploration.STATES, True), (exploration.STATES - 1, False)])
 def test_tlc_must_report_the_same_state_count(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, states: int, agrees: bool

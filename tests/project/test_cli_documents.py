@@ -30,6 +30,7 @@ def without_lines(text: str) -> str:
     return re.sub(r"\.py:\d+", ".py:N", text)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "commands"), [("check-recorded-calls.md", 4), ("check-an-event-log.md", 3)])
 def test_examples_print_the_documented_output(name: str, commands: int, tmp_path: Path, monkeypatch) -> None:
     shown = examples(HOW_TO / name)

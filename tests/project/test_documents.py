@@ -51,6 +51,7 @@ def test_all_links_resolve(document: Path) -> None:
     assert broken_links(document, document.read_text()) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "page",
     [
@@ -120,6 +121,7 @@ def test_the_table_of_timeouts_is_current_and_complete():
     assert listed == {name for name in vars(timing) if name.endswith("_SECONDS")}
 
 
+@pytest.mark.slow
 def test_the_decision_page_shows_what_the_command_prints(tmp_path):
     check_shell_examples("docs/explanation/decision.md", tmp_path)
 

@@ -35,12 +35,14 @@ def test_v_ids_do_not_depend_on_the_order_of_the_stored_rows():
         protocol.violations([row for row in rows if row.get("sentence") != "a tid has one content"])
 
 
+@pytest.mark.slow
 def test_the_pages_are_current(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(ROOT)
     there = {path.name: path.read_text(encoding="utf-8") for path in PAGES.iterdir()}
     assert there == pages(), "python tools/findings.py"
 
 
+@pytest.mark.slow
 def test_every_page_has_all_parts() -> None:
     for number, text in ((name.removesuffix(".md"), text) for name, text in pages().items() if name != "README.md"):
         found = [line.removeprefix("## ") for line in text.splitlines() if line.startswith("## ")]
@@ -64,6 +66,7 @@ def written(name):
     return in_one_line((PAGES / f"{name}.md").read_text())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "paragraph"),
     [
@@ -153,6 +156,7 @@ def test_reproducing_a_redundant_repair_is_an_error(monkeypatch: pytest.MonkeyPa
         find_again("F20")
 
 
+@pytest.mark.slow
 def test_a_counterexample_that_differs_from_the_stored_one_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     stored = original.broken_without(original.current_matrix(), FINDINGS["F05"])
     other = stored[0]._replace(example=stored[-1].example)

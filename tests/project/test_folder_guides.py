@@ -38,6 +38,7 @@ def arguments_of_commands(guide):
     return [shlex.split(line) for line in re.findall(r"`hammer2-cluster ([^`]+)`", guide.read_text())]
 
 
+@pytest.mark.slow
 @each_guide
 def test_a_linked_name_is_defined_in_its_file(guide):
     assert missing_names(guide.parent, guide.read_text()) == []

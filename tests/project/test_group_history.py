@@ -158,6 +158,7 @@ def random_history(rng):
     return calls
 
 
+@pytest.mark.slow
 def test_search_agrees_with_trying_every_order():
     verdicts = []
     for seed in range(400):
@@ -190,6 +191,7 @@ def violation_in_memory():
     return run.violation()
 
 
+@pytest.mark.slow
 def test_workload_agrees_with_the_store():
     assert not violation_in_memory()
 
@@ -202,6 +204,7 @@ def forget_to_write(cluster, name, _offset, _data):
     cluster.size(name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("method", "bug"), [("rename", rename_by_copying), ("write", forget_to_write)])
 def test_workload_finds_a_bug_in_the_store(monkeypatch, method, bug):
     monkeypatch.setattr(h2.Cluster, method, bug)

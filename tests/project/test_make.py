@@ -98,6 +98,7 @@ def test_make_enables_bytecode_caching_despite_the_environment(
     assert {*make(clone, "test", f"PYTHON={python}").stdout.splitlines()} == {"told: <>", "told pytest: <>"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -133,12 +134,14 @@ def test_a_missing_python_gets_one_clear_line(make: Make, clone: Path) -> None:
     assert 'needs Python 3.11 or newer, and "no-such-python" is not there' in finished.stderr
 
 
+@pytest.mark.slow
 def test_python3_is_the_default_interpreter(make: Make, clone: Path) -> None:
     script(clone / "bin" / "python3", python_with_version("3.10.2"))
     finished = make(clone, "test", path=clone / "bin")
     assert 'and "python3" is Python 3.10.2' in finished.stderr
 
 
+@pytest.mark.slow
 def test_the_python_in_a_broken_environment_is_not_used(make: Make, clone: Path) -> None:
     broken = clone / ".venv" / "bin" / "python"
     broken.parent.mkdir(parents=True)
@@ -154,6 +157,7 @@ def test_help_needs_no_python_and_names_every_target(make: Make, clone: Path) ->
         assert f"make {target} " in finished.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("target", TARGETS)
 def test_every_program_that_a_target_runs_exists(make: Make, target: str) -> None:
     if target == "lint":
@@ -255,6 +259,7 @@ def test_a_dependency_change_updates_the_environment(commands: list[str], clone:
     assert kinds(commands) == ["install", "link", "optional"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "scope"),
     [
@@ -361,6 +366,7 @@ def move_directory(clone: Path, _: pytest.MonkeyPatch) -> None:
     stamp.write_text(stamp.read_text().replace(str(clone), "/elsewhere"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", [remove_python, break_python, change_python, remove_stamp, move_directory])
 def test_an_environment_that_cannot_be_updated_is_recreated(
     commands: list[str],

@@ -166,6 +166,7 @@ def exceptions_without_reason(source: str) -> list[str]:
     return [found[0] for found in EXCEPTION.finditer(source) if not WITH_REASON.fullmatch(found["rest"])]
 
 
+@pytest.mark.slow
 def test_no_check_is_switched_off_without_a_reason() -> None:
     paths = [
         path
@@ -216,6 +217,7 @@ def run_command(*arguments: str) -> tuple[str, set[str]]:
     return finished.stdout, set(finished.stderr.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", [[], *([name] for name in COMMANDS)], ids=" ".join)
 def test_help_imports_nothing_heavy(command: list[str]) -> None:
     printed, imported = run_command(*command, "--help")
@@ -225,6 +227,7 @@ def test_help_imports_nothing_heavy(command: list[str]) -> None:
     assert imported & HEAVY == models
 
 
+@pytest.mark.slow
 def test_deciding_one_configuration_needs_no_solver() -> None:
     printed, imported = run_command("resolve", "--nmasters", "1", "master:1")
     assert "RDHARD" in printed

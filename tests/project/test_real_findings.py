@@ -19,6 +19,7 @@ def findings(*arguments):
     return CliRunner().invoke(main, ["findings", *arguments])
 
 
+@pytest.mark.slow
 def test_the_pages_are_current():
     assert {path: path.read_text() for path in real_findings.pages()} == real_findings.pages(), "make pages"
 
@@ -38,6 +39,7 @@ def test_each_change_of_a_set_has_its_file_function_and_lines():
         assert re.match(r"\w+\.c, `\w+`, (after )?\d+", CHANGES[name].place)
 
 
+@pytest.mark.slow
 def test_each_finding_of_upstream_shows_its_evidence_and_calls_no_repair_safe():
     for entry in entries(sync.KIND, observed.KIND, vote.KIND).values():
         text = " ".join(rendering.text(entry))
@@ -45,6 +47,7 @@ def test_each_finding_of_upstream_shows_its_evidence_and_calls_no_repair_safe():
         assert not re.search(r"\bsafe\b|[{}]", text), entry.number
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "levels"),
     [

@@ -68,6 +68,7 @@ def test_each_dependency_is_in_the_small_install_or_named_when_it_is_missing():
     )
 
 
+@pytest.mark.slow
 def test_the_small_install_stays_within_its_size():
     files = {path for root in ("spec", "impl", "proofs", "oracle", "data") for path in (ROOT / root).rglob("*")}
     pending = [Requirement(requirement) for requirement in SMALL]
@@ -94,6 +95,7 @@ def test_a_command_works_or_names_the_missing_package(small, tmp_path):
         assert ("which is not installed" in answer) == (status == 2), (line, answer)
 
 
+@pytest.mark.slow
 def test_a_terminal_shows_progress_without_rich(small):
     ours, theirs = pty.openpty()
     with os.fdopen(ours, "rb", buffering=0) as terminal, os.fdopen(theirs, "wb") as output:

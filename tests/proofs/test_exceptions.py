@@ -28,6 +28,7 @@ def test_a_property_of_check_that_raises_is_refuted_when_it_is_selected_alone(mo
     assert statuses(vote.named([vote.name_of("quorums_overlap", 1)], REPAIRED)) == {Status.REFUTED}
 
 
+@pytest.mark.slow
 def test_a_count_that_is_not_the_sum_is_refuted():
     wrong = "sum(1 for member in members if member) if any(members[1:]) else 2 if members[0] else 0"
     with injected(Edit(f"{count.__module__}:count", "sum(1 for member in members if member)", wrong)):

@@ -15,6 +15,7 @@ from hammer2_proofs.support.source_hash import syntax_of
 from hammer2_spec._compat import ALIASES, RENAMED, SPLIT
 
 
+@pytest.mark.slow
 def test_an_old_path_is_the_same_module_as_the_new_one():
     assert {name.partition(".")[0] for name in ALIASES} == set(PACKAGES)
     for old, new in ALIASES.items():
@@ -36,6 +37,7 @@ def test_an_old_pickle_loads():
     assert pickle.loads(b"chammer2_cluster.objects\nCluster\n.") is Cluster  # noqa: S301 - a literal
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("old", "offered"), [("matrix", "--write"), ("sync", "explore")], ids=["module", "package"])
 def test_an_old_path_runs_as_a_script(old, offered):
     command = [sys.executable, "-m", f"hammer2_proofs.{old}", "--help"]

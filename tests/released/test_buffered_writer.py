@@ -81,6 +81,7 @@ def test_a_written_slave_gets_the_tid_of_changes_that_cancel_out(masters):
     assert tid > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("masters", [1, 3])
 @pytest.mark.parametrize("soft_type", [PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE])
 def test_a_flush_reaches_the_masters_beside_a_soft_member(masters, soft_type):

@@ -61,6 +61,7 @@ def broken_names(released):
     return broken
 
 
+@pytest.mark.slow
 def test_released_names_accept_their_released_arguments():
     """Use a subprocess, because one module loads CrossHair, which disables icontract."""
     needs_packages("llvmlite", "numba", "pysat")

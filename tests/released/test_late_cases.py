@@ -13,6 +13,7 @@ def violations(program):
     return [*search.search(search.late_cases({"it": program}, WORLD), REPAIRED_2, 0, search.Coverage())]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", ["create", "move", "rename", "resize", "delete", "scan"])
 def test_the_released_programs_pass(write):
     assert violations(programs.scan_on_while_a_node_is_late if write == "scan" else programs.overtaken(write)) == []

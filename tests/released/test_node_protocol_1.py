@@ -33,6 +33,7 @@ def is_version_1(frame):
     return frame != NOT_MESSAGEPACK and decode(frame)["version"] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(3))
 def test_a_released_client_gets_the_released_answers(release, number):
     tokens = {b"": b""}
@@ -69,6 +70,7 @@ def shapes(message):
     return found
 
 
+@pytest.mark.slow
 def test_a_client_speaks_to_released_nodes_only_as_the_released_client_did(release, monkeypatch):
     exchanges = [
         exchange for node in range(3) for exchange in recording(release, node) if exchange[0] != NOT_MESSAGEPACK

@@ -31,6 +31,7 @@ def recording(release, node):
     return [(seconds, decode(request), decode(reply)) for seconds, request, reply in exchanges]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "questions"), [(0, set()), (1, {"Note"}), (2, {"Replace"})])
 def test_released_clients_get_the_released_answers(release, number, questions):
     tokens = {b"": b""}

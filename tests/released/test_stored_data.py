@@ -66,6 +66,7 @@ def test_the_divergence_is_replayed(semantics, status):
     run("replay", RELEASE / "resolve.divergence.json", "--", sys.executable, port, semantics, status=status)
 
 
+@pytest.mark.slow
 def test_the_vectors_of_the_repaired_semantics_keep_their_verdicts(tmp_path):
     unpack("vectors", tmp_path)
     run("check", "--vectors", tmp_path / "vectors", "--receipt", tmp_path / "receipt.jsonl")

@@ -450,6 +450,7 @@ def test_lookup_reads_a_data_block_only_with_the_always_flag(flags: int, reads: 
     assert at_once(read()) == (reads, bool(reads))
 
 
+@pytest.mark.slow
 def test_large_file_is_written_with_bounded_buffering() -> None:
     devices = memory(1, 1 << 25)
     store = make(devices)

@@ -21,6 +21,7 @@ def test_no_short_string_hides_or_adds_a_level(piece, monkeypatch):
             shallow(text, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("item", [b'"",', b'"[",', b'"\\"",'])
 def test_the_memory_does_not_grow_with_the_text(item, monkeypatch):
     monkeypatch.setattr(nesting, "_PIECE_BYTES", 256)

@@ -54,6 +54,7 @@ def test_printed_command_names_the_program_as_it_was_invoked(directory: str, sta
     assert reproduction(line) == line
 
 
+@pytest.mark.slow
 def test_printed_command_uses_the_bare_name_if_it_is_on_path(clone: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PATH", f"{clone}/.venv/bin:{os.environ['PATH']}")
     line = reproduction(f"hammer2-cluster {CHECK}")
@@ -80,6 +81,7 @@ def test_deleted_working_directory_does_not_crash(tmp_path: Path, monkeypatch: p
     assert Path(program()).name == "hammer2-cluster"
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("clone")
 def test_usage_error_prints_a_runnable_help_command() -> None:
     finished = subprocess.run(

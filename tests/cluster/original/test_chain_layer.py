@@ -257,6 +257,7 @@ def test_next_ends_at_the_end_of_the_range(world: World) -> None:
     world.release(item.chain)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", [0, 4, 39, 41, 1000])
 def test_created_element_is_new_and_can_be_found(world: World, key: int) -> None:
     before = world.keys()

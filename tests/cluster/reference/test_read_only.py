@@ -204,6 +204,7 @@ def test_a_cache_is_no_soft_member_and_a_preferred_member_must_exist(cluster):
         directory.call(op.narrowed, directory.call(op.copy, directory.cluster), bool, CACHE + 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", ["restart", "close", "lock", "fail", "entries", "unlock", "rollback"])
 def test_a_callback_cannot_take_a_step(cluster, step):
     directory = cluster.lock_directory(1, shared=True)

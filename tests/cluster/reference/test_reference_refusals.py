@@ -137,6 +137,7 @@ def test_a_cluster_and_its_locks_cannot_be_copied(cluster, duplicate):
             duplicate(running)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("entries", [1, 12], ids=["in the inode", "in an indirect block"])
 @pytest.mark.parametrize("operation", [op.create, op.rename])
 def test_a_taken_key_is_refused_and_leaves_the_cluster_usable(operation, entries):

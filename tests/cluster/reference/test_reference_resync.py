@@ -123,6 +123,7 @@ def test_a_worker_does_not_give_up_because_its_sources_have_crashed():
         assert cluster.nodes[7].tid == tid, "no new session had to wake the worker"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [b"", b"name"])
 @pytest.mark.parametrize("key", [0, 1, 7, 8, 9, 16])
 def test_an_entry_at_the_key_of_a_record_is_an_ordinary_one(key, name):

@@ -87,6 +87,7 @@ def sequential_result(program: Program, count: int) -> object:
     return world.straight.run(program(world.straight, world.roots[0])), media(world)
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C03", "C04", "C09")
 @pytest.mark.parametrize(
     ("program", "count", "reduced", "schedules"),
@@ -223,6 +224,7 @@ def test_node_whose_queue_is_full_is_treated_as_disconnected() -> None:
     assert not world.leaked([0, 1])
 
 
+@pytest.mark.slow
 def test_client_forgets_released_clusters() -> None:
     world = World()
     for _ in range(100):

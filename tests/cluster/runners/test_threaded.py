@@ -109,6 +109,7 @@ def running() -> Iterator[Running]:
     sys.setswitchinterval(before)
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C07")
 def test_clients_in_threads_leave_equal_nodes(running: Running) -> None:
     running.load_all(25)
@@ -130,6 +131,7 @@ def test_nodes_run_a_step_concurrently_in_separate_threads(running: Running) -> 
     assert len(running.threads.run(0, ask()) - {threading.get_ident()}) == 3
 
 
+@pytest.mark.slow
 def test_slow_node_does_not_block_clients(running: Running) -> None:
     running.devices[1].faults.append(Fault(Kind.SLOW, ticks=20, times=5))
     running.load_all(10)

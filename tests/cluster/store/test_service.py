@@ -429,6 +429,7 @@ def test_abandoned_listing_or_read_leaves_no_locks() -> None:
         assert not service.failures.causes
 
 
+@pytest.mark.slow
 def test_snapshot_is_a_write_of_the_service() -> None:
     with serving(devices := new_devices()) as service:
         files = service.clients[0].filesystem

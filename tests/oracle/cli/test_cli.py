@@ -116,6 +116,7 @@ def test_error_messages_are_short_for_long_inputs(tmp_path: Path) -> None:
     assert all(len(f"{place}") < 2_000 for place in json.loads(run("check", "--json", path).stdout)["unreadable"])
 
 
+@pytest.mark.slow
 def test_an_interrupt_while_the_program_is_loaded_is_one_line() -> None:
     interrupted = "import sys; sys.argv[0] = 'hammer2-cluster'; import hammer2_oracle; raise KeyboardInterrupt"
     finished = subprocess.run([sys.executable, "-c", interrupted], capture_output=True, text=True, check=False)
@@ -178,6 +179,7 @@ def test_closed_standard_streams_do_not_crash(redirection: str, status: int) -> 
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("row", "status", "found", "again"),
     [

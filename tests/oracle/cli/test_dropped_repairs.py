@@ -68,6 +68,7 @@ def test_each_command_names_the_dropped_repairs_when_it_reads_the_option(command
     assert capsys.readouterr().err.count("counted_masters") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "words",
     [("--semantics=-fresh_focus", *PORT, "-fresh_focus", "repaired-2"), (*PORT, "-fresh_focus", "-fresh_focus")],

@@ -194,6 +194,7 @@ def test_a_focus_in_a_missing_slot_is_not_sent_to_the_port(part, field):
     assert_refused("input", "replay", "input", *PORT)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", DAMAGES.values(), ids=DAMAGES)
 def test_a_damaged_divergence_is_not_sent_to_the_port(damage):
     saved = json.loads(divergence_text())

@@ -265,6 +265,7 @@ def test_an_exit_is_detected_while_a_child_holds_the_pipe_open() -> None:
     assert finished.stderr.endswith("exited: exit status 3\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("option", ["--json", "--semantics=seed", "--seed=1", "--html=x"])
 def test_options_that_do_not_apply_to_vectors_are_rejected(option: str) -> None:
     finished = conform("seed", options=["--vectors", ".", option])
@@ -356,6 +357,7 @@ def test_interrupt_ends_the_test_as_undecided() -> None:
     assert json.loads(output)["stopped"] == "interrupted"
 
 
+@pytest.mark.slow
 def test_the_enumeration_of_small_clusters_is_complete() -> None:
     for most, members in ((0, []), (1, [1]), (2, [1, 2])):
         asked = list(campaigns.small(most))
@@ -387,6 +389,7 @@ def test_a_call_sequence_carries_focus_and_flags_forward() -> None:
     assert [configuration.flags for configuration in asked] == [4, flags, flags, 4]
 
 
+@pytest.mark.slow
 def test_the_seed_determines_the_random_cases() -> None:
     def cases_for(seed: int) -> list[Configuration]:
         asked: list[Configuration] = []
@@ -435,6 +438,7 @@ def test_a_failed_handshake_gets_a_one_line_error(fake: list[str], message: str)
     assert finished.stdout == ""
 
 
+@pytest.mark.slow
 def test_a_missing_command_gets_a_one_line_error() -> None:
     finished = subprocess.run(
         [PROGRAM, "conform", "--", "/no/such/program"], capture_output=True, text=True, check=False
@@ -497,6 +501,7 @@ def test_text_output_shows_slots_rules_and_a_working_reproduction_command() -> N
     assert again.stdout == text
 
 
+@pytest.mark.slow
 @given(configurations())
 def test_questions_round_trip_through_json(configuration: Configuration) -> None:
     assert (
@@ -504,6 +509,7 @@ def test_questions_round_trip_through_json(configuration: Configuration) -> None
     )
 
 
+@pytest.mark.slow
 @given(configurations(), semantics())
 def test_answers_round_trip_through_json(configuration: Configuration, chosen: Semantics) -> None:
     verdict = resolve(*configuration, chosen)
@@ -549,6 +555,7 @@ def test_the_smallest_case_of_each_failure_class_is_kept_and_the_rest_counted(ha
     assert sum(report.tally.kinds.values()) == report.tally.counts[CaseResult.DIFFERS]
 
 
+@pytest.mark.slow
 def test_numbers_shrink_to_the_smallest_failing_value() -> None:
     class Port:
         def ask(self, batch: list[Configuration]) -> list[Answer]:

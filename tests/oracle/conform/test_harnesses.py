@@ -70,6 +70,7 @@ def test_a_correct_c_port_passes_in_all_modes(c_port: str) -> None:
         assert report.semantics == SEED
 
 
+@pytest.mark.slow
 def test_a_correct_perl_port_passes(perl_port: list[str]) -> None:
     assert_passes(run_conformance(perl_port, QUICK))
 
@@ -113,6 +114,7 @@ def test_a_faulty_c_or_perl_cluster_fails(cluster: list[str], fault: str) -> Non
     assert report.tally.counts[CaseResult.MISBEHAVED] == 0
 
 
+@pytest.mark.slow
 def test_every_harness_passes_the_client_number(cluster: list[str]) -> None:
     steps = [
         '{"do":"put","name":"a","content":"a1"}',
@@ -128,6 +130,7 @@ def test_every_harness_passes_the_client_number(cluster: list[str]) -> None:
         assert second == {"run": 5, "result": {"ended": "read", "content": "a2"}}
 
 
+@pytest.mark.slow
 def test_a_c_cluster_is_tested_on_its_capabilities_and_skips_unsupported_steps(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
@@ -174,6 +177,7 @@ def test_protocol_errors_of_a_c_port_are_reported(c_port: str, fault: str, outpu
     assert str(report.tally.first[0].reply).startswith(output)
 
 
+@pytest.mark.slow
 def test_a_c_port_may_print(c_port: str, capfd) -> None:
     assert run_conformance([c_port, "prints"], QUICK._replace(lives=0)).status == Status.AGREE
     assert "debugging" in capfd.readouterr().err
@@ -202,6 +206,7 @@ def test_a_c_port_that_claims_missing_repairs_fails(c_port: str) -> None:
     assert run_conformance([c_port, "repaired"], QUICK._replace(infer=True)).semantics == SEED
 
 
+@pytest.mark.slow
 def test_a_c_port_with_another_protocol_version_is_rejected(c_port: str) -> None:
     finished = subprocess.run(
         [PROGRAM, "conform", "--", c_port, "version"], capture_output=True, text=True, check=False
@@ -210,6 +215,7 @@ def test_a_c_port_with_another_protocol_version_is_rejected(c_port: str) -> None
     assert finished.stderr.endswith("uses another protocol version: 2, expected 1\n")
 
 
+@pytest.mark.slow
 def test_a_c_port_may_abort_where_the_original_asserts(c_port: str) -> None:
     report = run_conformance([c_port, "abort"], QUICK)
     assert report.status == Status.AGREE
@@ -237,6 +243,7 @@ def test_choosing_the_last_of_equal_members_as_focus_is_detected(semantics: str,
 # ---- the command
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("language", FILES)
 def test_the_command_writes_the_file_that_is_tested(language: str, tmp_path: Path) -> None:
     output = subprocess.run([PROGRAM, "harness", language], capture_output=True, text=True, check=True, cwd=tmp_path)
@@ -256,6 +263,7 @@ def exchange(command: list[str], *messages: str) -> Iterator[dict[str, object]]:
     return map(json.loads, finished.stdout.splitlines())
 
 
+@pytest.mark.slow
 def test_every_harness_handles_64_bit_numbers_and_skips_unknown_requests(c_port: str, perl_port: list[str]) -> None:
     top = 2**64 - 1
     members = f"[[6,{top},0],[6,{top - 1},0],[6,{2**63},-2147483648]]"

@@ -102,6 +102,7 @@ def test_the_printed_command_replays_one_divergence() -> None:
     assert again.stdout == finished.stdout
 
 
+@pytest.mark.slow
 def test_an_error_reply_is_replayed() -> None:
     file, *_ = saved_divergences("repaired", "repaired", "fail-always")
     found = replay_report(file)
@@ -187,6 +188,7 @@ def test_the_violated_property_is_named() -> None:
     assert not broken(configuration, right, right)
 
 
+@pytest.mark.slow
 @given(configurations(max_slots=3))
 def test_every_wrong_answer_violates_a_property_of_the_repaired_decision(configuration: Configuration) -> None:
     right = resolve(*configuration, REPAIRED)

@@ -82,6 +82,7 @@ def document(draw):
     return text + closer, events
 
 
+@pytest.mark.slow
 def test_generated_forms_are_read_back_however_the_text_is_cut(parse):
     for seed in range(500):
         text, events = document(draw := random.Random(seed))
@@ -94,6 +95,7 @@ def test_plain_text_is_split_as_the_expression_splits_it():
         assert edn._split(text) == [token for token in edn.TOKEN.findall(text) if token], seed  # noqa: SLF001 - both ways must agree
 
 
+@pytest.mark.slow
 def test_mutated_text_is_read_or_refused_alike_however_it_is_cut(parse):
     def outcome(text, piece):
         try:

@@ -36,6 +36,7 @@ def test_two_masters_and_a_slave_agree(unpack):
     assert "pfs_nmasters is 0" in report["derivation"]
 
 
+@pytest.mark.slow
 def test_content_is_separated_from_metadata(unpack):
     found = outline(compared(unpack("mx1 mx2 mx1")))
     assert found["/d1/d2/t100000"] == ("metadata", [0, 2], "current behind current")
@@ -47,6 +48,7 @@ def test_content_is_separated_from_metadata(unpack):
     }
 
 
+@pytest.mark.slow
 def test_equal_tids_with_different_content_are_a_conflict(unpack):
     samples = unpack("mx1 mx1 mx1")
     samples[0].edit_block(samples[0].place("/one"), 512, b"?")
@@ -75,6 +77,7 @@ def test_paths_below_a_bad_directory_are_damaged_and_not_missing(unpack):
     assert list(outline(compared(samples)).values()) == [("damaged", [0, 1], "current current damaged")] * 3
 
 
+@pytest.mark.slow
 def test_slaves_and_absent_masters_do_not_vote(unpack):
     samples = unpack("mx1 mx1 mx1")
     samples[0].edit_ref(samples[0].place("/one"), 24, number(9999))
@@ -86,6 +89,7 @@ def test_slaves_and_absent_masters_do_not_vote(unpack):
     assert compared(samples)["quorum"] == 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("names", "problem"), [("mx1 mx3", "cluster id mismatch"), ("nb badheader", "no readable PFS")]
 )
@@ -107,6 +111,7 @@ def test_members_are_matched_by_cluster_id(options, tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_each_member_on_one_device_is_a_node(unpack):
     first, second = unpack("mx1 mx1")
     first.edit_block("sroot[0]/1", 0x90, b"\x33" * 16)
@@ -120,6 +125,7 @@ def test_each_member_on_one_device_is_a_node(unpack):
     assert len(compared([first])["nodes"]) == 2
 
 
+@pytest.mark.slow
 def test_a_snapshot_on_one_node_does_not_take_away_the_default_pfs(tmp_path):
     assert compared([Disk("nosnaps", tmp_path), Disk("manysnaps", tmp_path)])["pfs"] == "DATA"
 

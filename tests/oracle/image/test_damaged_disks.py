@@ -93,6 +93,7 @@ def assert_reported(path, cause):
         assert fsck(image).clean is False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", HEALTHY)
 def test_a_healthy_disk_is_clean(name, tmp_path):
     path = whole_disk(tmp_path, HEALTHY[name], {GIB: "node-a"}).path
@@ -101,6 +102,7 @@ def test_a_healthy_disk_is_clean(name, tmp_path):
     assert f"{path}, partition 1: clean;" in checked.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", DAMAGED)
 def test_damage_to_the_table_is_reported_and_the_volume_is_read(cause, tmp_path):
     assert_reported(whole_disk(tmp_path, DAMAGED[cause], {GIB: "node-a"}).path, cause)
@@ -165,6 +167,7 @@ def fail_reads(monkeypatch, bad_sector):
     monkeypatch.setattr(os, "pread", failing)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bad_sector", "cause"),
     [(0, "protective MBR"), (512, "the GPT header is unreadable"), (7 * GIB + 512, "partition 2: read error")],

@@ -73,6 +73,7 @@ LAYOUTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", LAYOUTS)
 def test_a_partition_at_the_place_of_a_spare_header_is_found(name, tmp_path):
     disk = whole_disk(tmp_path, LAYOUTS[name], {2 * GIB: "sha-all"})
@@ -134,6 +135,7 @@ BAD_TABLES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", BAD_TABLES)
 def test_a_malformed_disk_is_refused_and_not_called_damaged(cause, tmp_path):
     assert cause in refusal(whole_disk(tmp_path, BAD_TABLES[cause], {2 * GIB: "sha-all"}).path)

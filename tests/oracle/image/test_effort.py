@@ -28,6 +28,7 @@ def test_a_lookup_reads_only_the_blocks_on_its_way(name, tmp_path):
     assert reads(Disk("bigdir2", tmp_path).path, lambda image: image.pfs().lookup(name)) < 15
 
 
+@pytest.mark.slow
 def test_snapshots_cost_only_their_roots(tmp_path):
     without, with_40 = (reads(Disk(name, tmp_path).path, fsck) for name in ("nosnaps", "manysnaps"))
     assert without < 1800
@@ -43,6 +44,7 @@ def test_damage_in_a_file_that_a_changed_snapshot_shares_is_listed_for_both(tmp_
     assert found == {"CL": ["/d1/d2/t100000"], "LOCAL": ["/d1/d2/t100000"]}
 
 
+@pytest.mark.slow
 def test_damage_that_snapshots_share_is_listed_for_each_without_a_walk_of_each(tmp_path):
     disk = Disk(None, tmp_path)
     write_volume(disk.path, 1000, snapshots=10)

@@ -74,6 +74,7 @@ FORGERIES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", FORGERIES)
 def test_damage_with_valid_check_codes_is_found(cause, tmp_path):
     sample = Sample("mx1", tmp_path)
@@ -85,6 +86,7 @@ def test_damage_with_valid_check_codes_is_found(cause, tmp_path):
     assert FILE in checked.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("inum", [1, 1033, 1040])
 def test_a_stray_link_to_a_directory_is_not_followed(inum, tmp_path):
     sample = Sample("mx1", tmp_path)
@@ -129,6 +131,7 @@ def test_sha192_detects_a_change(tmp_path):
     assert "check code mismatch\n    PFS DATA: /home/big.log" in run("fsck", disk.path).stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", ["sroot[0]", "sroot[0]/0", "inode", "data"])
 def test_an_unknown_check_method_is_undecided_and_hides_nothing(where, tmp_path):
     sample = Sample("mx1", tmp_path)

@@ -10,6 +10,7 @@ from hammer2_oracle.image import Image, fsck
 from tests.support.image_kit import Disk, Sample, number, run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["na", "nb", "nc", "mx1", "mx2", "mx3", "baddata", "badheader"])
 def test_the_facts_are_reproduced(name, tmp_path):
     sample = Sample(name, tmp_path)
@@ -67,6 +68,7 @@ REFUSED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", REFUSED)
 def test_an_unusable_file_gets_one_line(cause, tmp_path):
     REFUSED[cause](sample := Sample("mx3", tmp_path))
@@ -76,6 +78,7 @@ def test_an_unusable_file_gets_one_line(cause, tmp_path):
         assert cause in result.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "cause"),
     [("/x", "does not exist"), ("/d1", "is a directory"), ("/one/x", "not a directory"), ("/one --pfs X", "CL, LOCAL")],

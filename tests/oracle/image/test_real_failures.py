@@ -33,6 +33,7 @@ def compared(*paths):
     return json.loads(run("compare", "--json", *paths).stdout)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXPECTED)
 def test_each_failure_is_reported(name, tmp_path):
     facts = unpack(name, tmp_path)
@@ -49,6 +50,7 @@ def test_each_failure_is_reported(name, tmp_path):
     assert ("will never notice" in result.stdout) == (looks_current and not facts["replica_exact"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", EXPECTED)
 def test_files_read_as_the_real_code_reads_them(name, tmp_path):
     facts = unpack(name, tmp_path)

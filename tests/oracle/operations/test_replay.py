@@ -174,6 +174,7 @@ def test_a_divergence_names_trace_step_field_and_both_values_and_draws_the_clust
     assert any(line.startswith("chain 2: inode key") for line in before)
 
 
+@pytest.mark.slow
 def test_the_state_before_a_step_is_drawn_from_the_record_alone() -> None:
     from hammer2_oracle.operations.picture import draw, draw_chain
     from hammer2_oracle.operations.replay import Replay

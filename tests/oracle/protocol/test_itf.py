@@ -49,6 +49,7 @@ def test_no_changed_value_agrees(trace, state):
         record[name] = right
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("loop", "expected"), [(0, 1), (1, 1), (3, 2), (-1, 2), ("x", 2), (None, 0)])
 def test_a_loop_must_be_possible(trace, loop, expected):
     assert status(trace | {"loop": loop}) == expected
@@ -61,6 +62,7 @@ def test_a_function_over_consecutive_integers_is_a_sequence(trace, first, expect
     assert status(trace) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("state", [0, 1])
 @pytest.mark.parametrize("change", [{"begun": big("0x1")}, {"clients": []}, {"nodes": []}, {"other": True}])
 def test_a_malformed_state_is_bad_input(trace, state, change):

@@ -78,6 +78,7 @@ def test_a_legal_trace_is_accepted_with_any_gaps(name: str) -> None:
         assert stop is None or stop.too_many
 
 
+@pytest.mark.slow
 def test_a_long_single_client_trace_with_unnamed_actions_is_decided() -> None:
     trace = random_trace("one client", 400)
     rng = random.Random(7)
@@ -98,6 +99,7 @@ def test_unspecified_events_allow_exactly_the_reachable_states() -> None:
 # ---- illegal traces
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_one_wrong_field_is_rejected_at_its_event(name: str) -> None:
     trace = random_trace(name, 60)
@@ -130,6 +132,7 @@ def different_value(path: str, value: object) -> object:
     return next(name for name in names if name != value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["one client", "two clients, a slave"])
 def test_an_action_that_cannot_happen_is_rejected_at_its_event_with_its_guard(name: str) -> None:
     trace = random_trace(name, 60)
@@ -325,6 +328,7 @@ def test_an_exported_counterexample_is_read_by_itf_py_and_check(tmp_path: Path) 
     assert "volatile_tid expected 0.1, got 0.2" in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CLUSTERS)
 def test_a_trace_round_trips_through_itf(name: str) -> None:
     trace = random_trace(name, 12)

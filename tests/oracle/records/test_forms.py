@@ -71,6 +71,7 @@ def test_the_size_limit_applies_after_decompression(name, filler, monkeypatch):
     assert "is longer than" in place["reason"]
 
 
+@pytest.mark.slow
 def test_a_truncated_line_loses_no_other_record():
     for length in range(1, len(LINES[0])):
         found = check("\n".join([LINES[0][:length], *LINES]))

@@ -217,6 +217,7 @@ def test_an_empty_or_missing_file_is_an_error(tmp_path: Path, content: bytes | N
     assert "Is a directory" in str(read(tmp_path)[1][0])
 
 
+@pytest.mark.slow
 def test_a_line_of_two_gigabytes_takes_little_memory(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl"
     with path.open("wb") as file:
@@ -239,6 +240,7 @@ def lines_of(path: Path) -> list[bytes]:
         return list(lines)
 
 
+@pytest.mark.slow
 @given(st.binary().map(lambda data: data.replace(b"\r", b"")), st.integers(1, 9))
 def test_lines_do_not_depend_on_the_pieces_in_which_they_are_read(
     tmp_path_factory: pytest.TempPathFactory, data: bytes, piece: int
@@ -366,6 +368,7 @@ def test_the_schema_rejects_malformed_records(case: str) -> None:
         assert vector_schema().is_valid(json.loads(line)) == (case in ACCEPTED_BY_THE_SCHEMA)
 
 
+@pytest.mark.slow
 @given(configurations())
 def test_a_call_and_its_answer_round_trip_through_a_vector(configuration: Configuration) -> None:
     verdict = resolve(*configuration, SEED)
@@ -378,6 +381,7 @@ def test_a_call_and_its_answer_round_trip_through_a_vector(configuration: Config
     assert again.answer == (verdict.outcome.text, *verdict[1:])
 
 
+@pytest.mark.slow
 def test_recorded_vectors_round_trip_byte_for_byte() -> None:
     decode = kind_named("resolve vector").decode
     assert all(msgspec.json.encode(decode(line)) == line for line in golden_lines())

@@ -92,6 +92,7 @@ def test_the_schema_and_the_reader_require_the_same_fields(check, name):
         assert check([without(record, field)]).exit_code == (0 if is_optional else 2)
 
 
+@pytest.mark.slow
 def test_a_pass_stores_the_root_and_its_entries_but_no_inode():
     shapes = tuple(pair for pair in ALL if "last entry" not in pair)  # S15 fails the pass at the largest key
     for case in worlds(Bounds(1, 1, shapes, 0, 0, mounted=True)):

@@ -58,6 +58,7 @@ def test_recordings_agree_beside_records_of_collect(check):
     assert (status, json.loads(out)["agreed"]) == (0, 242)
 
 
+@pytest.mark.slow
 def test_recordings_fit_the_schema_and_are_written_as_they_were_read():
     validator = jsonschema.Draft202012Validator(json.loads(schemas.text_of("sync-record")))
     for recording in recordings()[::8]:
@@ -170,6 +171,7 @@ def test_properties_only_refuses_what_it_cannot_do(check, options):
     assert check([result()], "--properties-only", *options)[0] == 2
 
 
+@pytest.mark.slow
 def test_no_result_of_the_repaired_thread_is_blamed(check):
     cases = [with_limit(msgspec.convert(record, SyncRecord).case()) for record in recordings() if record["k"] != "wide"]
     status, out, _ = check(
@@ -186,6 +188,7 @@ def nested(depth):
 BLOCK = [3, 0, 16, 4, 1024, 0, 5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "value", "field"),
     [

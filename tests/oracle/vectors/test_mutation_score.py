@@ -56,6 +56,7 @@ def test_vectors_of_empty_clusters_kill_fewer_mutants() -> None:
     assert strength(nothing, REPAIRED, EVERY).killed < full_score().killed
 
 
+@pytest.mark.slow
 def test_an_equivalent_mutant_survives_and_a_crashing_one_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
     as_mutants(monkeypatch, EQUIVALENT, EQUIVALENT + "\nresolve = None", EQUIVALENT + "\nraise ValueError")
     found = strength(VECTORS, REPAIRED)
@@ -77,6 +78,7 @@ def test_an_ill_typed_answer_kills_the_mutant_without_violating_a_property(monke
     assert (found.killed, found.properties) == (1, {})
 
 
+@pytest.mark.slow
 def test_a_looping_mutant_is_inconclusive(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "CPU_SECONDS", 0.2)
     as_mutants(monkeypatch, TEXT + "\ndef resolve(*_):\n    while True:\n        pass\n")
@@ -171,6 +173,7 @@ def test_most_mutants_of_the_operations_are_killed_by_their_traces(
     assert result.properties
 
 
+@pytest.mark.slow
 def test_help_lists_the_mutation_option() -> None:
     program = Path(sys.executable).with_name("hammer2-cluster")
     result = subprocess.run([program, "vectors", "--help"], capture_output=True, text=True, check=True)

@@ -209,6 +209,7 @@ def test_the_full_set_contains_the_quick_set_of_decisions() -> None:
     assert len(full) == len(set(full)) > 11_000
 
 
+@pytest.mark.slow
 def test_a_vector_without_a_pfs_or_with_a_foreign_focus_is_judged_alone_and_in_bulk(tmp_path: Path) -> None:
     master = Slot(True, PfsType.MASTER, 7, 0)
     strange = [

@@ -38,6 +38,7 @@ def test_all_recordings_agree(name, count):
     assert [result[key] for key in ("decision", "records", "agreed", "status")] == [name, count, count, 0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "key"), [*(("check", k) for k in "rceFXigD"), *(("collect", k) for k in ["key", *"rFiegDn"])]
 )
@@ -52,6 +53,7 @@ def test_an_edit_of_any_output_diverges(name, key):
     assert name == "check" or f"    event {len(record['ev']) - 1}  " in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "change", "field"),
     [
@@ -73,6 +75,7 @@ def test_a_malformed_record_gets_one_line(name, change, field):
     assert f"standard input:1: {field}: " in line
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "status"),
     [

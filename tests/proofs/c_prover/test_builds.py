@@ -43,6 +43,7 @@ def test_the_built_in_preprocessor_is_used_if_no_compiler_is_named_or_installed(
     assert function("", "return 0;").unit.text.preprocessor.startswith("built-in")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("option", ["-o port.o", "-MF port.d", "-Wp,-DA,-fshort-enums", "-fms-extensions", "-undef"])
 def test_an_option_that_changes_the_language_or_the_output_is_refused(compiler, option):
     assert option.split()[0] in outcome("", "return 0;", compiler=f"{compiler} {option}")
@@ -56,6 +57,7 @@ def test_a_condition_is_a_guess_while_a_header_of_the_port_is_missing():
     assert outcome(*source) == 1
 
 
+@pytest.mark.slow
 def test_a_hardened_build_is_read(compiler):
     top = "#include <stdio.h>\n#include <string.h>\n#include <strings.h>"
     body = """int a = 1, b = 2; memset(&a, 0, sizeof(a)); bzero(&b, sizeof(b));
@@ -64,6 +66,7 @@ def test_a_hardened_build_is_read(compiler):
     assert [path.name for path in Path().iterdir()] == ["port.c"]
 
 
+@pytest.mark.slow
 def test_a_preprocessed_file_must_show_whether_char_is_signed(compiler):
     function("", "return (char)255;")
     assert preprocessed(compiler, "-dD", "-funsigned-char") == 255
@@ -72,6 +75,7 @@ def test_a_preprocessed_file_must_show_whether_char_is_signed(compiler):
         preprocessed(compiler, "-funsigned-char")
 
 
+@pytest.mark.slow
 def test_the_user_states_the_size_of_enumerations_for_a_preprocessed_file(compiler):
     function("enum state { IDLE };", "return (enum state)256;")
     assert preprocessed(compiler, "-dD", assumed=["int-enums"]) == 256
@@ -89,6 +93,7 @@ def test_a_primitive_in_assembler_is_assumed_on_request(compiler):
     assert preprocessed(compiler, "-dD", assumed=["atomic_set_int"]) == 3
 
 
+@pytest.mark.slow
 def test_a_macro_in_assembler_is_assumed_after_its_header():
     Path("bug.h").write_text('#pragma once\n#define BUG_ON(x) do { if (x) __asm__ volatile("ud2"); } while (0)\n')
     top = '#include "bug.h"\n#define KKASSERT(x) BUG_ON(!(x))'
@@ -161,6 +166,7 @@ def test_the_port_is_passed_its_own_check_null(top):
     assert function(top, "return flags;").run(CALL._replace(end=True)).outputs.code == 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("line", "converted"), [("/* a\xa0note */", []), ("int\xa0unused;", ["port.c"])])
 def test_includes_are_found_from_where_the_file_is(compiler, line, converted):
     """The source gets the header beside it, but a header elsewhere must not."""

@@ -20,6 +20,7 @@ def test_no_wrong_port_is_proved():
     assert "right and proved" in result.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("code", "word", "fault"), [("return 7;", "proved", "but is proved"), (";", "refused", "ordinary port is refused")]
 )

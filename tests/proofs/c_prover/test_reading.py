@@ -132,11 +132,13 @@ def test_without_a_compiler_uncertain_code_is_refused(preprocessor, top, body):
     assert got == 1 if preprocessor != "built-in" else "needs a compiler" in got or "is not certain" in got
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("preprocessor")
 def test_ndebug_is_honoured():
     assert outcome("#include <assert.h>", "assert(flags = 5); return flags;", defines=["NDEBUG"]) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("preprocessor")
 def test_includes_are_found_or_listed_and_so_are_the_macros_that_conditions_test():
     Path("inc").mkdir()
@@ -149,6 +151,7 @@ def test_includes_are_found_or_listed_and_so_are_the_macros_that_conditions_test
     assert [*port.unit.text.files] == ["port.c", "inc/hook.inc"]
 
 
+@pytest.mark.slow
 def test_a_preprocessed_file_is_read_without_a_compiler(monkeypatch):
     needs("a C compiler")
     function("#include <stdint.h>\n#define unix 6", "/* a\n note */ return (uint8_t)262 + unix;")
@@ -158,6 +161,7 @@ def test_a_preprocessed_file_is_read_without_a_compiler(monkeypatch):
     assert (port.run(CALL).outputs.code, str(port.program.place)) == (12, "port.c:3")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "result"),
     [("cc -funsigned-char", "255"), ("cc -fsigned-char", "-1"), ("cc -fshort-enums", "not supported"), ("true", "GCC")],
@@ -196,6 +200,7 @@ log(a) log(a,) log(a, b, (c, d)) open 5) cat(<, <=) id(f)(1) 1e+self cat(i, d)(4
 """
 
 
+@pytest.mark.slow
 def test_the_built_in_preprocessor_agrees_with_the_compiler(monkeypatch):
     needs("a C compiler")
     random = Random(1)
@@ -251,6 +256,7 @@ def test_code_that_an_unread_system_header_may_change_is_refused(preprocessor, t
     assert got == 1 if preprocessor != "built-in" else "needs a compiler" in got
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("top", "body"),
     [
@@ -270,6 +276,7 @@ def test_code_that_no_system_header_can_change_needs_no_compiler(monkeypatch, to
     assert outcome(top, body) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("file", "guard", "is_private"),
     [

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from itertools import islice
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -21,6 +22,7 @@ def distances(starts: list[int], edges: list[tuple[int, int]]) -> dict[int, int]
     return found
 
 
+@pytest.mark.slow
 @given(st.lists(NODES, max_size=3), st.lists(st.tuples(NODES, NODES), max_size=20))
 def test_each_reachable_key_comes_once_by_a_shortest_run_and_nearest_first(
     starts: list[int], edges: list[tuple[int, int]]

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -12,6 +13,7 @@ def without_a_letter(word: str) -> list[str]:
     return [word[:i] + word[i + 1 :] for i in range(len(word))]
 
 
+@pytest.mark.slow
 @given(st.sets(st.text("ab", max_size=4), min_size=8), st.booleans())
 def test_the_result_is_a_failing_local_minimum(failing: set[str], is_large: bool) -> None:
     result = shrink(max(sorted(failing), key=len), without_a_letter, failing.__contains__, is_large=lambda _: is_large)

@@ -90,6 +90,7 @@ def test_one_change_breaks_a_rule_and_no_other(rule: str) -> None:
     assert broken(after) - broken(before) == {rule}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rule", RULES)
 def test_every_rule_is_used_by_a_contract_or_the_checker(rule: str) -> None:
     asking = [

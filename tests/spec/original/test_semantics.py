@@ -47,6 +47,7 @@ def test_invalid_semantics_error_names_the_bad_part(text: str, named: str) -> No
     assert named in str(refused.value)
 
 
+@pytest.mark.slow
 @given(semantics())
 def test_what_is_described_is_read_back(chosen: Semantics) -> None:
     assert parse(describe(chosen)) == chosen

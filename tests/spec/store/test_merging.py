@@ -10,6 +10,7 @@ CONTENTS = (None, "a", "b", "c")
 WRITES = [Write(*pair) for pair in product(CONTENTS, repeat=2)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("length", [1, 2, 3])
 def test_a_merge_overwrites_nothing_unseen_and_drops_no_last_content(length):
     for writes, first in product(product(WRITES, repeat=length), CONTENTS):

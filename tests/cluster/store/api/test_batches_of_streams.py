@@ -36,6 +36,7 @@ def filled_pipe(content):
     return reading
 
 
+@pytest.mark.slow
 def test_the_memory_of_a_batch_does_not_grow_with_its_streams(cluster):
     piece = bytes(900_000)
     streams = {f"file {number}": iter([piece]) for number in range(60)}
@@ -59,6 +60,7 @@ def test_the_streams_of_a_batch_share_one_descriptor(cluster, monkeypatch):
     assert len(made) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["iterator", "memory", "file", "pipe"])
 def test_one_object_for_two_names_gives_both_its_content(cluster, tmp_path, kind):
     (tmp_path / "file").write_bytes(b"skipped" + DATA)

@@ -166,6 +166,7 @@ def test_a_long_read_sees_one_sound_version(writer, tmp_path, command):
     assert h2.status(tmp_path).healthy
 
 
+@pytest.mark.slow
 def test_fsck_finds_no_differences_in_a_view_that_another_client_has_displaced(writer, tmp_path, monkeypatch):
     monkeypatch.setattr(views, "MAX_VIEWS", 1)
     files_on = fsck.files_on
@@ -201,6 +202,7 @@ def test_a_reader_follows_the_writer_without_warnings(writer, tmp_path):
         assert reader.warnings == {}
 
 
+@pytest.mark.slow
 def test_the_rescue_of_a_served_node_keeps_its_version(writer, tmp_path):
     with h2.rescue(tmp_path / "1.node") as node:
         writer.reuse_blocks()

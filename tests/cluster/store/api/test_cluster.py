@@ -29,6 +29,7 @@ def test_every_exported_name_exists():
     assert all(callable(getattr(h2, name)) for name in h2.__all__)
 
 
+@pytest.mark.slow
 def test_files_and_snapshots_survive_reopening(tmp_path):
     with h2.create(tmp_path, slaves=1, size=SIZE) as cluster:
         for name, data in (("ü", b"one"), (b"\xff", io.BytesIO(b"two")), ("c", iter([b"th", b"ree"]))):
@@ -59,6 +60,7 @@ def test_an_overwrite_leaves_nothing_of_the_old_content_and_spares_snapshots(tmp
     assert b"b" + b"a" * 511 not in (tmp_path / "store" / "0.img").read_bytes()
 
 
+@pytest.mark.slow
 def test_damage_found_by_a_later_operation_is_noted_for_status(tmp_path):
     with h2.create(tmp_path, size=SIZE) as cluster:
         cluster.put("good", b"a")
@@ -70,6 +72,7 @@ def test_damage_found_by_a_later_operation_is_noted_for_status(tmp_path):
         assert (cluster.get("bad"), h2.status(tmp_path).healthy) == (b"marker" * 1000, False)
 
 
+@pytest.mark.slow
 def test_resync_counts_the_damaged_blocks_that_it_rewrites(tmp_path):
     with h2.create(tmp_path, size=SIZE) as cluster:
         cluster.put("bad", b"marker" * 1000)
@@ -85,6 +88,7 @@ def test_a_view_with_strides_is_content():
         assert cluster.get("a") == b"ace"
 
 
+@pytest.mark.slow
 def test_threads_share_a_cluster():
     with h2.create(size=SIZE) as cluster, ThreadPoolExecutor(4) as pool:
 
@@ -159,6 +163,7 @@ def test_a_read_beside_two_full_disks_warns_of_their_errors_and_of_the_node_that
         assert not cluster.warnings
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "bad", ["1", b"1", [1], -1, math.nan, 1j, Decimal(1), 10**400], ids=lambda value: f"{value!r:.12}"
 )
@@ -177,6 +182,7 @@ def test_a_bad_timeout_gets_one_error_everywhere(tmp_path, bad):
         image.names(timeout=bad)
 
 
+@pytest.mark.slow
 def test_an_error_says_whether_the_change_may_take_effect():
     outcomes = set()
     for after in range(0, 26, 2):

@@ -59,12 +59,14 @@ class Trickle(io.RawIOBase):
         return self.file.write(data[: self._size()]) or None
 
 
+@pytest.mark.slow
 def test_short_and_non_blocking_streams_are_transferred_whole(cluster):
     cluster.put("copy", Trickle(DATA))
     cluster.download("copy", target := Trickle())
     assert target.file.getvalue() == DATA
 
 
+@pytest.mark.slow
 def test_streams_need_only_the_minimal_methods(cluster, tmp_path):
     (tmp_path / "plain").write_bytes(DATA)
     (tmp_path / "packed").write_bytes(gzip.compress(DATA, 1))
@@ -81,6 +83,7 @@ def test_streams_need_only_the_minimal_methods(cluster, tmp_path):
         assert b"".join(pieces) == DATA
 
 
+@pytest.mark.slow
 def test_a_stream_without_progress_fails(cluster, monkeypatch):
     monkeypatch.setattr(timing, "LATE_SECONDS", 0.05)
     with pytest.raises(OSError, match="takes no more bytes"):
@@ -178,6 +181,7 @@ def test_an_error_in_the_cleanup_does_not_hide_an_interrupt(cluster):
 # ---- notes
 
 
+@pytest.mark.slow
 def test_no_commit_depends_on_the_notes(cluster, tmp_path):
     store = tmp_path / "store"
     (store / "2.img").unlink()
@@ -239,6 +243,7 @@ def test_a_cluster_and_its_healer_outlast_a_shortage(tmp_path, monkeypatch, capl
     wait_until(lambda: {*threading.enumerate()} <= threads and len([*Path("/dev/fd").iterdir()]) <= files)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("allowed", [0, 1, 3, 6])
 def test_opening_without_enough_threads_fails_cleanly(tmp_path, monkeypatch, allowed):
     h2.create(tmp_path, size=SIZE).close()
@@ -284,6 +289,7 @@ def test_a_shortage_of_descriptors_leaks_no_socket(tmp_path):
         assert subprocess.call([sys.executable, "-c", SHORT_OF_DESCRIPTORS, tmp_path], timeout=120) == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("opener", [h2.open, lambda store: h2.rescue(store / "0.img")], ids=["cluster", "rescue"])
 def test_a_dropped_cluster_warns_and_releases_its_threads_and_locks(tmp_path, opener):
     threads = {*threading.enumerate()}
@@ -325,6 +331,7 @@ def test_an_open_cluster_never_moves_to_another_store(tmp_path, monkeypatch, cha
     assert change == "images" or not [*other.glob("*.json")]
 
 
+@pytest.mark.slow
 def test_a_replaced_image_keeps_its_mode_and_owner(cluster, tmp_path):
     image = Path(tmp_path, "store", "1.img")
     image.chmod(0o640)
@@ -340,6 +347,7 @@ def test_a_replaced_image_keeps_its_mode_and_owner(cluster, tmp_path):
 # ---- many files in one commit
 
 
+@pytest.mark.slow
 def test_put_many_stores_all_files_in_one_version(cluster):
     before = max(node.tid for node in cluster.status().nodes)
     files = {f"{n}": b"%d" % n for n in range(20)} | {"large": b""}
@@ -349,6 +357,7 @@ def test_put_many_stores_all_files_in_one_version(cluster):
     assert max(node.tid for node in cluster.status().nodes) == before + 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("more", "error"),
     [

@@ -93,6 +93,7 @@ def test_an_idle_cluster_heals_a_node(store, node, fault):
     assert "missed" in store.files_on(node)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
 def test_nothing_is_healed_without_auto_resync(store):
     store.away(2)
@@ -117,6 +118,7 @@ def test_healing_holds_up_no_put_beside_a_slow_or_hung_image(store, seconds):
     assert (store.status().healthy, "next" in store.files_on(2)) == (True, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"layout": "local"}], indirect=True)
 def test_an_image_that_is_slow_to_open_joins_in_the_background(store):
     store.away(2)
@@ -130,6 +132,7 @@ def test_an_image_that_is_slow_to_open_joins_in_the_background(store):
     assert (max(times) < 1.5, "missed" in store.files_on(2)) == (True, True)
 
 
+@pytest.mark.slow
 def test_puts_with_short_timeouts_do_not_each_wait_anew_for_a_stopped_node(store):
     store.put(0, "first")
     store.site.nodes[0].pause(100)
@@ -141,6 +144,7 @@ def test_puts_with_short_timeouts_do_not_each_wait_anew_for_a_stopped_node(store
     assert (store.status().healthy, {"first", "other", "next"} <= {*store.files_on(0)}) == (True, True)
 
 
+@pytest.mark.slow
 def test_damage_that_a_read_has_met_is_repaired(store):
     store.site.drive(1).tamper(lambda content: content.replace(b"<000000>", b"#000000>"))
     assert store.call(0, lambda cluster: cluster.get("aa")).startswith(b"<000000>")
@@ -151,6 +155,7 @@ def test_damage_that_a_read_has_met_is_repaired(store):
     assert not store.site.drive(1).disk.problem
 
 
+@pytest.mark.slow
 def test_a_copy_advances_while_two_clients_take_turns(store, monkeypatch):
     monkeypatch.setattr("hammer2_cluster.store.api.client.pacing.STEPS_PER_WRITE", 30)
     store.away(2)
@@ -163,6 +168,7 @@ def test_a_copy_advances_while_two_clients_take_turns(store, monkeypatch):
     assert store.status().healthy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seconds", "is_left"), [(0.7, False), (60, True)])
 def test_close_waits_for_a_slow_node_or_says_that_it_left_it_behind(store, seconds, is_left):
     store.site.kill_client(1)
@@ -192,6 +198,7 @@ def swap_addresses(site, a, b):
     site.start_nodes()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"slaves": 1}], indirect=True)
 @pytest.mark.parametrize("old_nodes", [set(), {2, 3}], ids=["protocol 2", "protocol 1"])
 def test_replace_does_not_act_on_a_node_that_has_taken_the_address(store, old_nodes):
@@ -220,6 +227,7 @@ def test_a_monitor_sees_full_disks_for_as_long_as_they_are_full(store):
     assert store.status().writable
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bytes_per_second", [10_000, 83_000, 1e6])
 def test_a_slow_link_carries_each_byte_once(store, bytes_per_second):
     store.site.kill_client(1)  # at 10 kB/s one block outlasts a lease, which another client could then take
@@ -266,6 +274,7 @@ def keep_writing(store, client, pause):
     return times
 
 
+@pytest.mark.slow
 def test_a_hung_node_is_not_blamed_on_the_others(store):
     def fsck():
         with inspected(Directory(store.site.directory(0), must_write=False)) as members:
@@ -281,6 +290,7 @@ def test_a_hung_node_is_not_blamed_on_the_others(store):
     assert max(times) < 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("other", [0, 1], ids=["thread", "client"])
 def test_a_slow_download_keeps_its_version_and_holds_up_no_other(store, other):
     store.put(0, "large", LARGE[:200_000])
@@ -308,10 +318,12 @@ def test_a_slow_replace_shares_the_store(store, other):
     assert max(times) < 1 < seconds / 3
 
 
+@pytest.mark.slow
 def test_a_replace_leaves_no_warning_about_its_own_beginning(store):
     assert store.call(0, lambda cluster: (cluster.replace(2), cluster.warnings)[-1]) == {}
 
 
+@pytest.mark.slow
 def test_clients_take_turns_whatever_their_wall_clocks(store):
     store.site.clients[1].process.time_ns = lambda: 1
     for _ in range(4):
@@ -357,6 +369,7 @@ def test_a_download_keeps_its_version_while_the_nodes_change(store, event):
     assert download() == LARGE[:200_000]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"layout": "local"}], indirect=True)
 def test_a_download_whose_version_is_gone_says_so(store):
     store.put(0, "large", LARGE[:200_000])
@@ -370,6 +383,7 @@ def test_a_download_whose_version_is_gone_says_so(store):
     assert "download it again" in str(error)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
 @pytest.mark.parametrize("clients", [[0, 0, 0], [0, 1]], ids=["threads wait", "clients resume"])
 def test_more_downloads_than_views_all_succeed(store, monkeypatch, clients):
@@ -392,6 +406,7 @@ def drop_views(monkeypatch, node, times):
     monkeypatch.setattr(Views, "add", add_and_drop)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"auto_resync": False}], indirect=True)
 @pytest.mark.parametrize(("times", "why"), [(3, ""), (100, VIEW_DROPPED)], ids=["for a while", "always"])
 def test_a_resync_does_not_blame_the_disk_for_a_dropped_view(store, monkeypatch, times, why):
@@ -444,6 +459,7 @@ def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
     assert not store.site.drive(0).disk.problem
 
 
+@pytest.mark.slow
 def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeypatch):
     monkeypatch.setattr(
         "hammer2_cluster.store.replication.resynchronization.tree_copy.CheckpointSchedule.is_due", False
@@ -503,6 +519,7 @@ def test_status_reports_a_failed_write_that_the_volume_first_notices_in_a_read(s
     assert "Input/output error" in store.status().nodes[1].problem
 
 
+@pytest.mark.slow
 def test_the_copy_of_a_snapshot_holds_up_no_put(store):
     store.site.kill_client(1)
     store.away(2)
@@ -519,6 +536,7 @@ def test_the_copy_of_a_snapshot_holds_up_no_put(store):
     assert max(times) < 1.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("store", [{"layout": "local"}], indirect=True)
 def test_a_repair_that_cannot_succeed_waits_for_a_change(store, caplog):
     caplog.set_level("INFO")

@@ -55,6 +55,7 @@ def test_replace_rebuilds_the_image_where_the_link_leads(store, target, state):
     assert h2.status(store).healthy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_a_served_node_replaces_the_target_of_its_link(store, target, is_deleted):
     with serving(store / "2.img") as address:
@@ -88,6 +89,7 @@ def test_an_unusable_link_costs_one_node_and_the_advice_works(store, destination
         assert all(report.in_step for report in cluster.replace(2))
 
 
+@pytest.mark.slow
 def test_replace_spares_the_image_of_another_store(store, target, tmp_path):
     h2.create(tmp_path / "other", size=SIZE).close()
     shutil.copy(tmp_path / "other" / "2.img", target)
@@ -97,6 +99,7 @@ def test_replace_spares_the_image_of_another_store(store, target, tmp_path):
     assert target.read_bytes() == before
 
 
+@pytest.mark.slow
 def test_the_old_image_stays_on_its_own_disk_until_the_new_one_is_complete(store, target):
     def stop(_):
         if (store / "2.img.old").exists():

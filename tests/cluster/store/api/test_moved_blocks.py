@@ -66,6 +66,7 @@ def file_that_needs_the_lagging_node(request, devices):
     return name_and_snapshot
 
 
+@pytest.mark.slow
 def test_read_takes_a_block_from_an_older_version(devices, file_that_needs_the_lagging_node):
     name, snapshot = file_that_needs_the_lagging_node
     with opened(devices) as cluster:
@@ -83,6 +84,7 @@ def test_large_download_takes_a_block_from_an_older_version(devices):
         assert cluster.get("new") == content
 
 
+@pytest.mark.slow
 def test_node_that_catches_up_keeps_the_last_good_copy(devices, file_that_needs_the_lagging_node):
     name, snapshot = file_that_needs_the_lagging_node
     with opened(devices) as cluster:
@@ -94,6 +96,7 @@ def test_node_that_catches_up_keeps_the_last_good_copy(devices, file_that_needs_
         assert [report.why for report in cluster.resync()] == ["", "", ""]
 
 
+@pytest.mark.slow
 def test_node_gets_a_block_from_the_older_version_of_another():
     make(devices := memory(5, MIB))
     with opened(devices) as cluster:
@@ -109,6 +112,7 @@ def test_node_gets_a_block_from_the_older_version_of_another():
         assert cluster.get("new") == TWO_BLOCKS
 
 
+@pytest.mark.slow
 def test_lagging_node_needs_no_space_for_a_renamed_file(devices):
     with opened(devices) as cluster:
         cluster.put("old", OVER_HALF_A_DISK)
@@ -122,6 +126,7 @@ def test_lagging_node_needs_no_space_for_a_renamed_file(devices):
         assert cluster.get("new") == OVER_HALF_A_DISK
 
 
+@pytest.mark.slow
 def test_snapshots_share_a_renamed_file_on_a_node_that_never_had_it(devices):
     with opened(devices, 2) as cluster:
         cluster.put("first", OVER_HALF_A_DISK)
@@ -146,6 +151,7 @@ def test_equal_files_of_one_commit_stay_apart():
         assert [report.why for report in cluster.resync()] == ["", "", ""]
 
 
+@pytest.mark.slow
 def test_files_of_one_commit_with_equal_check_codes_are_not_mixed_up(monkeypatch):
     monkeypatch.setattr(
         "hammer2_cluster.store.tree.check_codes._ALGORITHMS", {n: lambda _: b"same" for n in range(2, 16)}

@@ -116,6 +116,7 @@ def puts_in_line(cluster, media, puts):
         yield futures[1:]
 
 
+@pytest.mark.slow
 def test_waiting_puts_share_one_commit_and_the_last_of_a_name_wins():
     with gated_cluster() as (cluster, media):
         before = cluster.status().nodes[0].tid

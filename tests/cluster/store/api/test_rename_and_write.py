@@ -33,6 +33,7 @@ def overwritten(content, offset, data):
     return content[:offset].ljust(offset, b"\0") + data + content[offset + len(data) :]
 
 
+@pytest.mark.slow
 def test_rename_replaces_the_new_name_and_leaves_snapshots_alone(devices):
     with opened(devices) as cluster:
         cluster.put_many({"draft": THREE_BLOCKS, "final": b"old"})
@@ -67,6 +68,7 @@ def test_rename_replaces_a_lost_inode_and_refuses_to_move_one(devices):
         assert cluster.get("lost") == b"intact"
 
 
+@pytest.mark.slow
 def test_lagging_node_copies_a_file_that_has_replaced_one_of_the_same_commit(devices):
     with opened(devices) as cluster:
         cluster.put_many({"a": THREE_BLOCKS, "b": THREE_BLOCKS[::-1]})
@@ -79,6 +81,7 @@ def test_lagging_node_copies_a_file_that_has_replaced_one_of_the_same_commit(dev
         assert cluster.get("b") == THREE_BLOCKS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [0, 100, 700, 2 * BLOCK + 5])
 @pytest.mark.parametrize(
     ("offset", "length"),
@@ -101,6 +104,7 @@ def test_empty_write_does_not_extend(devices):
         assert cluster.get("file") == b"abc"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "error", "message"),
     [

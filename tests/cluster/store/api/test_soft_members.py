@@ -73,6 +73,7 @@ def test_soft_members_work_without_any_master_and_ordinary_calls_do_not(disks):
     assert not any(at_once(problems_of(disk)) for disk in disks)
 
 
+@pytest.mark.slow
 def test_refused_calls_name_the_cause_and_change_nothing(disks):
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
@@ -329,6 +330,7 @@ def test_rescue_shows_the_pending_writes(tmp_path, older_copies):
         assert (image.pending(), files_of(image)) == (["draft"], {"draft": b"soft"})
 
 
+@pytest.mark.slow
 def test_the_image_of_another_store_is_no_soft_member(disks):
     other = [MemoryDevice(1 << 20) for _ in TYPES]
     Store.make(other, TYPES, lambda: os.urandom(16))

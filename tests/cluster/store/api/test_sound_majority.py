@@ -35,6 +35,7 @@ def keep_only_in_a_snapshot(cluster):
     cluster.remove("old")
 
 
+@pytest.mark.slow
 def test_full_node_keeps_the_only_good_copy_of_a_snapshot(devices):
     with opened(devices, without=1) as cluster:
         keep_only_in_a_snapshot(cluster)
@@ -48,6 +49,7 @@ def test_full_node_keeps_the_only_good_copy_of_a_snapshot(devices):
         assert cluster.get("old", snapshot="monday") == OLD
 
 
+@pytest.mark.slow
 def test_failed_deletion_drops_no_copy(devices):
     with opened(devices) as cluster:
         keep_only_in_a_snapshot(cluster)
@@ -66,6 +68,7 @@ def test_failed_deletion_drops_no_copy(devices):
         assert cluster.get("old", snapshot="monday") == OLD
 
 
+@pytest.mark.slow
 def test_bad_directory_block_on_the_newest_master_does_not_stop_the_store(devices):
     files = {f"file{n}": b"%d" % n for n in range(20)}
     with opened(devices, without=0) as cluster:

@@ -152,6 +152,7 @@ def with_large_snapshot():
     return devices
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("remedy", ["put", "resync"])
 def test_space_of_a_snapshot_is_freed_after_an_interrupted_deletion(remedy):
     connection = Connection(Devices(with_large_snapshot()))
@@ -166,6 +167,7 @@ def test_space_of_a_snapshot_is_freed_after_an_interrupted_deletion(remedy):
         assert free(cluster) > MIB // 2
 
 
+@pytest.mark.slow
 def test_service_frees_the_space_of_a_deleted_snapshot():
     devices = with_large_snapshot()
     with closing(Service(devices, grace=10_000)) as service:

@@ -41,6 +41,7 @@ def is_sparse(path):
     return os.stat(path).st_blocks * 512 < SIZE // 4  # noqa: PTH116 - also a temporary file's name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("start", "size"), [(0, SIZE), (1000, SIZE + 77)])
 @pytest.mark.parametrize("layout", LAYOUTS)
 @needs_seek_hole

@@ -58,6 +58,7 @@ def damage(device, name):
     device.content[device.content.index(FILES[name][-64:])] ^= 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("read", [lambda cluster: cluster.get("small"), h2.Cluster.names], ids=["get", "names"])
 def test_only_the_first_read_of_a_version_resolves(devices, monkeypatch, read):
     decisions = []
@@ -74,6 +75,7 @@ def test_only_the_first_read_of_a_version_resolves(devices, monkeypatch, read):
                 assert not decisions
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_the_decision_chooses_the_node(devices, sources, monkeypatch, name):
     decide = locking.decide
@@ -93,6 +95,7 @@ def test_the_decision_chooses_the_node(devices, sources, monkeypatch, name):
     assert set(sources) == {2}
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_a_lagging_master_is_not_the_focus(devices, sources, name):
     old = bytes(devices[0].content)
@@ -104,6 +107,7 @@ def test_a_lagging_master_is_not_the_focus(devices, sources, name):
     assert set(sources) == {1}
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_another_member_replaces_only_the_damaged_block(devices, sources, name):
     damage(devices[0], name)
@@ -114,6 +118,7 @@ def test_another_member_replaces_only_the_damaged_block(devices, sources, name):
     assert set(sources[:-1]) == {0}
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 @pytest.mark.parametrize("snapshot", [None, "monday"])
 def test_a_slow_focus_is_not_read(devices, sources, slow, name, snapshot):
@@ -128,6 +133,7 @@ def test_a_slow_focus_is_not_read(devices, sources, slow, name, snapshot):
     assert set(sources) == {1}
 
 
+@pytest.mark.slow
 @BOTH_SIZES
 def test_a_slow_node_gives_the_last_good_copy(devices, sources, slow, name):
     damage(devices[1], name)
@@ -140,6 +146,7 @@ def test_a_slow_node_gives_the_last_good_copy(devices, sources, slow, name):
     assert set(sources[:-1]) == {1}
 
 
+@pytest.mark.slow
 def test_a_node_that_slows_down_during_a_download_is_left(devices, sources, slow):
     def slow_down(_length):
         if not slow:

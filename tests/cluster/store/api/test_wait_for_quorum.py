@@ -60,6 +60,7 @@ def test_call_goes_on_when_the_quorum_returns(store, in_pauses, call, files):
         assert {name: cluster.get(name) for name in cluster.names()} == files
 
 
+@pytest.mark.slow
 def test_download_waits_and_delivers_once(store, in_pauses):
     in_pauses.append(lambda: bring_back(store))
     with opened(store) as cluster:
@@ -67,6 +68,7 @@ def test_download_waits_and_delivers_once(store, in_pauses):
     assert target.getvalue() == b"content"
 
 
+@pytest.mark.slow
 def test_timeout_names_the_missing_nodes_and_changes_nothing(store, in_pauses):
     in_pauses.append(pass_the_deadline)
     with opened(store) as cluster:
@@ -84,6 +86,7 @@ def test_close_in_another_thread_ends_the_wait(store, in_pauses):
         cluster.remove("file")
 
 
+@pytest.mark.slow
 def test_cluster_is_usable_after_ctrl_c_in_the_wait(store, in_pauses):
     def interrupt():
         raise KeyboardInterrupt
@@ -95,6 +98,7 @@ def test_cluster_is_usable_after_ctrl_c_in_the_wait(store, in_pauses):
         assert cluster.names() == ["file"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("writes_before_the_fault", range(16))
 def test_rename_that_loses_the_quorum_in_its_commit_happens_once(monkeypatch, writes_before_the_fault):
     make(devices := memory(3, 1 << 20))
@@ -127,6 +131,7 @@ def test_command_ends_at_its_timeout(store, in_pauses):
     assert "timed out after 1000 s" in refused("--wait-for-quorum", "--timeout", "1000", "ls", store)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", ["-1", "nan"])
 def test_command_refuses_a_bad_timeout(store, seconds):
     assert "expected a number of seconds from 0 up" in refused("--timeout", seconds, "ls", store)

@@ -246,6 +246,7 @@ def test_a_sync_fails_with_write_errors_only() -> None:
     at_once(faulty(Fault(Kind.READ_ERROR), Fault(Kind.FULL)).sync())
 
 
+@pytest.mark.slow
 @given(st.integers(0, 2**20))
 def test_corruption_silently_flips_one_bit(bit: int) -> None:
     device = faulty(Fault(Kind.CORRUPTION, bit=bit, times=1))

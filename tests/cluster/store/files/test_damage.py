@@ -87,6 +87,7 @@ def test_corrupt_block_gives_the_right_data_or_an_error_that_names_it() -> None:
     assert {*in_files} - detected == {record[0].offset}, "only the snapshot's catalog record belongs to no file"
 
 
+@pytest.mark.slow
 def test_fsck_detects_every_corrupt_block() -> None:
     devices, _, _ = small_cluster(1)
     assert problems(devices) == []
@@ -127,6 +128,7 @@ def test_all_data_is_readable_with_one_corrupt_node_of_three(node: int) -> None:
         assert content_of(store, store.mount()) == files, where
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [0, 1024, 65536, SIZE // 2, SIZE - 65536])
 def test_truncated_image_is_refused(size: int) -> None:
     devices, _, _ = small_cluster(1)
@@ -139,6 +141,7 @@ def test_truncated_image_is_refused(size: int) -> None:
         reopen([image])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(5))
 def test_image_of_garbage_is_refused(seed: int) -> None:
     chance = random.Random(seed)
@@ -184,6 +187,7 @@ def test_full_store_reports_no_space_and_loses_nothing() -> None:
     assert problems(devices) == []
 
 
+@pytest.mark.slow
 def test_store_that_was_full_can_be_emptied_and_filled_again() -> None:
     devices = memory(1, SIZE)
     store = make(devices)
@@ -226,6 +230,7 @@ def test_snapshot_holds_its_blocks_until_it_is_removed() -> None:
     assert problems(devices) == []
 
 
+@pytest.mark.slow
 def test_snapshot_stays_removed_although_a_lagging_node_holds_it() -> None:
     devices, _, then = small_cluster(3)
     put(store := reopen([*devices[:2], None]), filesystem := store.mount(), b"new", b"without node 2")

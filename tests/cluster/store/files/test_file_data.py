@@ -22,6 +22,7 @@ def test_pieces_of_any_length_become_the_same_blocks(cuts):
     assert [*blocks_of(pieces)] == [CONTENT[at : at + BLOCK_BYTES] for at in range(0, len(CONTENT), BLOCK_BYTES)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [RUN_BYTES - 1, RUN_BYTES, RUN_BYTES + 1, len(CONTENT)])
 def test_a_file_may_end_anywhere_in_a_run(size):
     with h2.create(size=4 << 20) as cluster:
@@ -41,6 +42,7 @@ def refuse_a_block_within_a_run(monkeypatch, nodes):
     monkeypatch.setattr(StoredChains, "create", refusing)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("node", range(3))
 def test_a_node_that_fails_within_a_run_gets_the_file_from_the_others(tmp_path, monkeypatch, node):
     refuse_a_block_within_a_run(monkeypatch, {node})
@@ -53,6 +55,7 @@ def test_a_node_that_fails_within_a_run_gets_the_file_from_the_others(tmp_path, 
         assert image.get("a") == CONTENT
 
 
+@pytest.mark.slow
 def test_a_put_has_no_effect_if_a_majority_fails_within_a_run(monkeypatch):
     refuse_a_block_within_a_run(monkeypatch, {0, 1})
     with h2.create(size=4 << 20) as cluster:

@@ -57,6 +57,7 @@ def outcome_of_a_paused_writer():
         return outcome, (reader.get("a"), reader.get("b"))
 
 
+@pytest.mark.slow
 def test_a_paused_client_is_fenced():
     outcome, files = outcome_of_a_paused_writer()
     assert (outcome, files) in [
@@ -65,6 +66,7 @@ def test_a_paused_client_is_fenced():
     ]
 
 
+@pytest.mark.slow
 def test_promises_fence_a_paused_client_without_tokens(monkeypatch):
     monkeypatch.setattr(ServedNode, "_require_lock", lambda *_: None)
     assert outcome_of_a_paused_writer()[1][1] == b"acknowledged"
@@ -82,6 +84,7 @@ def served_store(tmp_path):
             yield cluster
 
 
+@pytest.mark.slow
 def test_replace_gives_a_running_node_an_image_for_its_deleted_one(served_store, tmp_path):
     (tmp_path / "2.img").unlink()
     assert [report.in_step for report in served_store.replace(2)] == [True] * 3
@@ -89,6 +92,7 @@ def test_replace_gives_a_running_node_an_image_for_its_deleted_one(served_store,
         assert (node.get("a"), (tmp_path / "2.img").exists()) == (b"kept", True)
 
 
+@pytest.mark.slow
 def test_replace_spares_a_file_that_has_taken_the_place_of_a_served_image(served_store, tmp_path):
     (tmp_path / "other").write_bytes(b"other")
     (tmp_path / "other").replace(tmp_path / "2.img")
@@ -97,6 +101,7 @@ def test_replace_spares_a_file_that_has_taken_the_place_of_a_served_image(served
     assert (tmp_path / "2.img").read_bytes() == b"other"
 
 
+@pytest.mark.slow
 def test_nodes_lost_during_a_read_are_no_damage():
     cluster, links = Network(devices_with(3)).client()
 
@@ -155,6 +160,7 @@ def test_histories_are_linearizable_when_messages_are_lost_delayed_and_repeated(
     assert check_history(history).linearizable
 
 
+@pytest.mark.slow
 def test_one_node_is_enough_to_finish_a_read():
     cluster, links = Network(devices_with(3)).client()
 
@@ -168,6 +174,7 @@ def test_one_node_is_enough_to_finish_a_read():
         assert content.getvalue() == b"x" * 200_000
 
 
+@pytest.mark.slow
 def test_one_unchanged_node_does_not_validate_the_cache():
     cluster, links = (network := Network(devices_with(3), speed=20)).client()
     writer, writer_links = network.client()
@@ -180,6 +187,7 @@ def test_one_unchanged_node_does_not_validate_the_cache():
             cluster.get("a")
 
 
+@pytest.mark.slow
 def test_a_download_lets_other_clients_in_and_keeps_its_version():
     network, content = Network(devices_with(3), speed=0.001), io.BytesIO()
     (reader, _), (writer, _) = network.client(), network.client()
@@ -190,6 +198,7 @@ def test_a_download_lets_other_clients_in_and_keeps_its_version():
         assert (content.getvalue(), reader.get("large")) == (b"a" * 200_000, b"b" * 200_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("seconds", "mounts_again"), [(120, False), (0, True)])
 def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, mounts_again):
     monkeypatch.setattr("hammer2_cluster.core.timing.HOLDER_SECONDS", seconds)
@@ -213,6 +222,7 @@ def test_a_reader_that_waits_for_another_keeps_its_caches(monkeypatch, seconds, 
         assert (sum(device.count.reads for device in network.devices) > reads) == mounts_again
 
 
+@pytest.mark.slow
 def test_full_nodes_make_only_the_first_read_mount_again():
     network = Network([*map(FaultyDevice, devices_with(3))])
     with network.client()[0] as cluster:

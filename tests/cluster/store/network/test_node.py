@@ -116,6 +116,7 @@ def test_an_invalid_message_is_refused_whole_with_its_cause(bench):
     assert bench.device.content == before
 
 
+@pytest.mark.slow
 @given(st.integers(0, 200), st.binary(max_size=8), st.integers(0, 8))
 def test_any_edit_of_a_message_gets_a_reply(at, inserted, removed):
     bench = Bench()
@@ -183,6 +184,7 @@ def test_a_header_is_synced_before_the_next_client_can_read_it(bench):
     assert [*map(type, bench.device.journal)] == [Sync, Write, Sync]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("version", "is_deleted"), [(1, False), (1, True), (2, False), (2, True)])
 def test_only_a_deleted_image_is_replaced_without_the_lock_and_not_in_version_1(tmp_path, version, is_deleted):
     h2.create(tmp_path, size=1 << 20).close()

@@ -172,6 +172,7 @@ def test_target_crash_keeps_a_complete_version_and_repeats_little_work(
     assert seen == {0, 1}
 
 
+@pytest.mark.slow
 def test_new_session_during_a_checkpointed_pass_does_not_abort_the_resync() -> None:
     cluster, pick = Cluster(clients=2, tasks=3, checkpoint_every=1), by_seed(0)
     cluster.sim.run(0, cluster.put(0, b"before", b"x"))

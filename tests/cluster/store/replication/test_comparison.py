@@ -47,6 +47,7 @@ def made() -> list[Device]:
     return devices
 
 
+@pytest.mark.slow
 def test_synchronized_nodes_compare_equal_despite_different_block_tables() -> None:
     devices, _, _ = small_cluster(3)
     copies = [at_once(files_on(device, NOTHING_CONFIRMED)) for device in devices]
@@ -68,6 +69,7 @@ def test_differing_file_is_reported_with_its_node_groups(name: bytes, data: byte
     assert {*found} == {name, b"small"}, "a file rewritten with the same content does not differ"
 
 
+@pytest.mark.slow
 def test_fsck_reports_which_synchronized_nodes_differ(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(_released_writer, "random_sequence", zero_sequence)  # as releases up to 0.7.0 reused tids
     images = tmp_path / "store"

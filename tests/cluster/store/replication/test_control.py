@@ -27,6 +27,7 @@ def written(control: Control, c: int) -> None:
     control.take("Acknowledge", c)
 
 
+@pytest.mark.slow
 def test_renumbering_never_runs_out_and_stored_tids_only_grow() -> None:
     control = Control([7, 7, 7], 3, 2, writes=4, judged=True)
     seen = [7]
@@ -60,6 +61,7 @@ def test_eight_masters_with_different_epochs_can_start_a_session() -> None:
     assert [control.now.tids[node.durable_tid] for node in control.state.nodes] == tids
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("begun", ["before all", "in an election", "in a write", "after many sessions"])
 @pytest.mark.parametrize(("tid", "promised"), [(12, 0), (13, 3), ((3 << 32) + 8, 5), ((4 << 32) + 1, 2), (0, 0)])
 def test_learning_a_node_late_orders_its_tid_and_changes_nothing_else(begun: str, tid: int, promised: int) -> None:

@@ -96,6 +96,7 @@ def test_node_that_lost_its_newest_headers_does_not_vote_for_an_older_version():
         get([None, devices[1], behind], read_only=True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_receipts", [False, True])
 def test_image_that_cannot_sync_votes_only_for_a_version_that_is_known_to_be_committed(
     tmp_path, monkeypatch, has_receipts

@@ -161,6 +161,7 @@ def test_flush_completed_after_eviction_is_undone_on_remount(
     assert not problems(cluster.devices)
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C86")
 def test_partial_write_of_a_preempted_session_is_not_stamped() -> None:
     """A client is preempted during a write. Its dirty data must not become part of any version."""
@@ -184,6 +185,7 @@ def test_partial_write_of_a_preempted_session_is_not_stamped() -> None:
         assert not problems(cluster.devices)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_begun", [False, True])
 def test_write_after_its_session_ended_is_fenced_without_evicting_nodes(has_begun: bool) -> None:
     cluster = Cluster(clients=2, watched=has_begun)
@@ -494,6 +496,7 @@ def test_unknown_node_has_no_root() -> None:
         Cluster().failures.root(7)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "files",
     [{b"c": bytes(range(256)) * 2100}, {b"%d" % n: b"little" for n in range(20)}],
@@ -536,6 +539,7 @@ def test_node_taken_offline_for_repair_keeps_the_cause_read() -> None:
     assert cluster.failures.causes == {}
 
 
+@pytest.mark.slow
 def test_read_error_during_a_mount_leaves_the_node_unmounted() -> None:
     outcomes = []
     for after in range(12):
@@ -617,6 +621,7 @@ def test_node_remounted_before_any_write_keeps_its_snapshots() -> None:
     assert [root.inode.name for root in snapshots] == [b"then"]
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C97")
 @pytest.mark.parametrize("struck", [(1,), (1, 2)])
 def test_transient_header_read_errors_lose_no_data(struck: Sequence[int]) -> None:

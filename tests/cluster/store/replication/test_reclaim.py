@@ -104,6 +104,7 @@ def test_full_node_removes_its_oldest_snapshot_and_resynchronizes() -> None:
         assert read(store, store.mount(label), label) == content, "the remaining copies are complete"
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C94")
 def test_full_node_removes_its_checkpoint_before_any_snapshot() -> None:
     rooms = []

@@ -112,6 +112,7 @@ def inode_name(cluster: Cluster, n: int, key: int) -> bytes:
     return at_once(name())
 
 
+@pytest.mark.slow
 def test_replacement_record_is_hidden_and_holds_the_new_volume_id() -> None:
     cluster = Cluster(watched=True)
     for _ in range(2):
@@ -368,6 +369,7 @@ def test_replace_works_for_any_state_of_the_old_image(store: Path, node: int, lo
     assert sorted(path.name for path in store.iterdir()) == ["0.img", "1.img", "2.img", "3.img"]
 
 
+@pytest.mark.slow
 def test_resync_completes_an_interrupted_replacement(store: Path) -> None:
     put_new_image(store, 1, None)
     assert run("get", store, "f").stdout_bytes == b"as it was"
@@ -418,6 +420,7 @@ def test_old_images_do_not_outvote_a_node_with_the_replacement_record(store: Pat
     assert run("get", store, "f").stdout_bytes == b"acknowledged"
 
 
+@pytest.mark.slow
 def test_replace_refuses_a_needed_node_and_invalid_arguments(store: Path) -> None:
     (store / "0.img").unlink()
     before = (store / "1.img").read_bytes()

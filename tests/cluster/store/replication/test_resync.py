@@ -153,6 +153,7 @@ def test_only_the_changed_block_and_its_inode_are_copied() -> None:
     assert all_equal(cluster)
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C95")
 def test_pass_copies_its_snapshot_during_concurrent_writes() -> None:
     for seed in range(10):
@@ -334,6 +335,7 @@ def test_node_is_out_of_sync_if_disabled_or_behind_the_latest_session() -> None:
     assert not is_out_of_sync(cluster.control, 2), "without a session it cannot lag"
 
 
+@pytest.mark.slow
 def test_refused_pass_ends_when_its_node_is_lost() -> None:
     waited = 0
     for moment in range(12):
@@ -362,6 +364,7 @@ def test_pass_does_not_start_from_an_unacknowledged_write() -> None:
     assert cluster.control.taken["SyncBegin"] == 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["CrashClient", "Begin"])
 def test_copy_is_discarded_if_its_session_ends_or_writes_during_the_flush(
     action: str, monkeypatch: pytest.MonkeyPatch
@@ -416,6 +419,7 @@ def test_pass_whose_source_or_target_is_lost_can_be_begun_again(lost: int) -> No
         assert all_equal(cluster)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("source", "target"), [(0, 2), (1, 0)])
 def test_unresponsive_source_is_evicted_and_its_late_reply_is_harmless(source: int, target: int) -> None:
     cluster = fallen_behind(target=target)
@@ -710,6 +714,7 @@ def lagging_after_resync() -> Cluster:
     return cluster
 
 
+@pytest.mark.slow
 def test_resync_completes_while_a_reader_holds_a_reference() -> None:
     cluster = lagging_after_resync()
     root = cluster.failures.root(2)
@@ -723,6 +728,7 @@ def test_resync_completes_while_a_reader_holds_a_reference() -> None:
     assert all_equal(cluster)
 
 
+@pytest.mark.slow
 def test_resync_refuses_a_target_with_leftover_dirty_data() -> None:
     cluster = lagging_after_resync()
     cluster.failures.root(2).flags |= ChainFlag.MODIFIED

@@ -33,6 +33,7 @@ from tests.support.store_kit import Ids, make, memory, put
 BIG = b"0123456789" * 9000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_two_clients_take_turns_and_every_node_has_every_write(seed: int) -> None:
     cluster, pick = Cluster(clients=2), by_seed(seed)
@@ -274,6 +275,7 @@ def test_file_that_fits_nowhere_is_refused_before_anything_is_changed() -> None:
     assert cluster.failures.queue == {}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("full", "last"), list(permutations(range(3), 2)))
 def test_file_that_fits_on_a_majority_is_written_in_any_reply_order(full: int, last: int) -> None:
     cluster = Cluster()
@@ -500,6 +502,7 @@ def test_stuck_write_is_preempted_after_the_grace_period() -> None:
     assert cluster.sim.now == GRACE
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(4))
 def test_failed_write_does_not_affect_the_next_one(seed: int) -> None:
     cluster, pick = Cluster(clients=2, watched=True), by_seed(seed)
@@ -546,6 +549,7 @@ def test_very_short_timeout_evicts_no_node() -> None:
     assert cluster.failures.causes == {}
 
 
+@pytest.mark.slow
 def test_clients_take_turns_when_they_outnumber_the_model_epochs() -> None:
     cluster = Cluster(clients=EPOCHS + 2)
     for c in range(EPOCHS + 2):
@@ -624,6 +628,7 @@ def test_exception_of_a_change_is_raised_even_after_preemption() -> None:
         cluster.sim.result(0)
 
 
+@pytest.mark.slow
 def test_grace_period_doubles_after_each_preemption_up_to_a_limit(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
@@ -1010,6 +1015,7 @@ def test_overtaken_read_is_retried_without_a_membership_change() -> None:
     assert overtaken > 5
 
 
+@pytest.mark.slow
 def test_waiter_sees_progress_after_any_number_of_writes() -> None:
     """Renumbering may return the control state to an earlier value."""
     cluster = Cluster(writes=0)

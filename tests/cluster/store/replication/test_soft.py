@@ -45,6 +45,7 @@ def test_soft_members_follow_the_quorum_and_work_without_it_but_never_vote(devic
         assert service.soft[MASTER].names() == [b"hard", b"soft"]
 
 
+@pytest.mark.slow
 def test_a_soft_master_keeps_following_and_its_writes_wait_for_a_merge(devices):
     with closing(Service(devices)) as service:
         put(service, b"before")
@@ -64,6 +65,7 @@ def test_a_soft_master_keeps_following_and_its_writes_wait_for_a_merge(devices):
         assert service.read(0, lambda: read_all(service.clients[0].filesystem, b"soft")) == b"x"
 
 
+@pytest.mark.slow
 def test_a_soft_master_that_returns_keeps_its_writes(devices):
     with closing(Service(devices)) as service:
         service.soft[MASTER].put(b"soft", b"x")
@@ -92,6 +94,7 @@ def test_soft_writes_and_merges_run_beside_another_client_and_the_resync(devices
         assert service.soft[MASTER].names() == service.soft[SLAVE].names() == sorted([*names, b"hard"])
 
 
+@pytest.mark.slow
 def test_refused_soft_write_leaves_the_member_following(devices):
     with closing(Service(devices)) as service:
         with pytest.raises(FilesystemError, match="soft slave"):
@@ -105,6 +108,7 @@ def test_refused_soft_write_leaves_the_member_following(devices):
         assert put(service, b"hard") == []
 
 
+@pytest.mark.slow
 def test_restored_masters_do_not_erase_a_node_that_is_opened_late(devices):
     backups = [*map(copy_of, devices[:MASTER])]
     for name in (b"first", b"thesis"):

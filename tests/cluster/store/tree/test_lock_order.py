@@ -124,6 +124,7 @@ def test_locking_a_parent_while_holding_its_child_is_refused() -> None:
         at_once(root.volume.lock(deref(root.volume.super_root), Resolve.ALWAYS))
 
 
+@pytest.mark.slow
 def test_session_keeps_the_lock_order_with_an_indirect_block_below_the_super_root() -> None:
     memories = memory(3)
     store = make(memories)

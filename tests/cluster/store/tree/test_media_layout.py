@@ -5,6 +5,7 @@ import struct
 from collections.abc import Iterator
 from typing import NamedTuple
 
+import pytest
 from fastcrc import crc32, crc64
 
 from tests.support.store_kit import make, memory, put
@@ -114,6 +115,7 @@ class Reader:
         return bytes(counts)
 
 
+@pytest.mark.slow
 def test_documented_layout_is_enough_to_read_an_image() -> None:
     devices = memory(3, 3 << 22)
     store = make(devices, radixes=[10, 12, 14])

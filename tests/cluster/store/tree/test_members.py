@@ -117,18 +117,21 @@ def names_node(directory: Path, line: str) -> None:
     assert f"{node}: {why}\n{node}: 0 blocks, 1 problem\n" in result.stdout
 
 
+@pytest.mark.slow
 def test_command_names_a_missing_last_image(directory: Path) -> None:
     (directory / "2.img").unlink()
     names_node(directory, "node 2 takes no part: not there")
     assert "node 2  -" in run("status", directory).stdout
 
 
+@pytest.mark.slow
 def test_command_names_a_foreign_image(directory: Path, tmp_path: Path) -> None:
     good("init", tmp_path / "other", "--masters", "3", "--size", "512K")
     shutil.copy(tmp_path / "other" / "0.img", directory / "0.img")
     names_node(directory, "node 0 takes no part: it was made for another store")
 
 
+@pytest.mark.slow
 def test_command_names_a_copy(directory: Path) -> None:
     shutil.copy(directory / "0.img", directory / "1.img")
     names_node(directory, "node 1 takes no part: it is node 0, or a copy of it")

@@ -50,6 +50,7 @@ def test_check_codes_are_the_published_ones() -> None:
     assert check_code(enc_check(Check.NONE), text) == bytes(24)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("algorithm", [Check.ISCSI32, Check.CRC64, Check.SHA192, Check.FREEMAP])
 def test_every_flipped_bit_is_detected(algorithm: Check) -> None:
     data = bytearray(random.Random(1).randbytes(1024))
@@ -65,12 +66,14 @@ bytes_ = st.integers(0, 255)
 longs = st.integers(0, 2**64 - 1)
 
 
+@pytest.mark.slow
 @given(st.builds(Entry, *[bytes_] * 6, *[longs] * 4, st.binary(min_size=24, max_size=24)))
 def test_entry_round_trips(some: Entry) -> None:
     assert len(pack(some)) == 64
     assert unpack(pack(some), 0) == some
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(0, 40), st.integers(0, 3)), max_size=40), st.integers(0, 50))
 def test_table_is_a_sorted_list_of_ranges_that_never_overlap(wanted: list[tuple[int, int]], probe: int) -> None:
     table, model = BlockTable(bytearray(64 * 12), 0, 12), dict[int, Entry]()
@@ -104,6 +107,7 @@ def test_malformed_table_is_rejected() -> None:
     assert not is_sound(BlockTable(hole, 0, 3), 0, 4)
 
 
+@pytest.mark.slow
 @given(st.binary(max_size=255), st.integers(0, 255), st.integers(0, 2**64 - 1), st.binary(min_size=16, max_size=16))
 def test_inode_round_trips(name: bytes, small: int, size: int, uuid: bytes) -> None:
     inode = InodeData(small, small, small, size, small, small, uuid, uuid[::-1], name)
@@ -115,6 +119,7 @@ def test_inode_round_trips(name: bytes, small: int, size: int, uuid: bytes) -> N
     assert data[0x090:0x0B0] == uuid + uuid[::-1]
 
 
+@pytest.mark.slow
 @given(st.binary(min_size=1, max_size=255))
 def test_names_hash_to_the_visible_half_and_leave_room_for_collisions(name: bytes) -> None:
     assert dirhash(name) & DIRHASH_VISIBLE
@@ -474,6 +479,7 @@ KEYS: dict[str, tuple[Callable[[random.Random], Range], int]] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KEYS)
 @pytest.mark.parametrize(("room", "capacity"), [(8, 16), (8, 64), (16, 16), (64, 64), (64, 1024)])
 def test_new_indirect_block_frees_slots_and_fits_its_entries(kind: str, room: int, capacity: int) -> None:

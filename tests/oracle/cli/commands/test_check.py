@@ -225,6 +225,7 @@ def test_a_truncated_file_is_checked_up_to_the_truncation(tmp_path: Path) -> Non
     assert summary["status"] == Status.BAD_INPUT
 
 
+@pytest.mark.slow
 def test_vectors_and_traces_may_be_mixed(tmp_path: Path) -> None:
     path = tmp_path / "mixed.jsonl"
     with lzma.open(TRACES, "rt") as file:
@@ -282,6 +283,7 @@ def test_missing_records_are_detected_when_the_count_is_given(tmp_path: Path) ->
     assert " --records 21 " in str(short["reproduce"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stdin", ["{}\n", golden()[0] + "\n"])
 def test_a_failure_on_standard_input_prints_how_to_save_the_input(tmp_path: Path, stdin: str) -> None:
     options = ["--records", "2", "-"]
@@ -313,6 +315,7 @@ def test_an_outcome_with_a_trailing_newline_is_rejected(tmp_path: Path) -> None:
     assert [place["field"] for place in json_report(path)["unreadable"]] == ["o"]
 
 
+@pytest.mark.slow
 def test_the_exit_status_is_correct_when_stderr_is_full(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl"
     path.write_text("nonsense\n")
@@ -328,6 +331,7 @@ def test_recorded_calls_diverge_from_the_repaired_semantics() -> None:
     assert 0 < summary["agreed"] < summary["diverged"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [vectors, traces])
 def test_interrupt_within_a_batch_keeps_the_divergences_found(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: ModuleType
@@ -396,6 +400,7 @@ def test_small_inputs_are_checked_without_compiling(monkeypatch: pytest.MonkeyPa
         list(judge([*rows, rows[0]], DECISIONS["resolve"], SEED))
 
 
+@pytest.mark.slow
 def test_progress_is_shown_on_a_terminal_and_never_in_a_pipe(tmp_path: Path) -> None:
     path = tmp_path / "rows.jsonl"
     path.write_text("\n".join(golden()[:100]))

@@ -51,6 +51,7 @@ def in_one_line(text: str) -> str:
     return " ".join(text.split())
 
 
+@pytest.mark.slow
 def test_the_overview_fits_a_screen_and_ends_with_the_number_of_findings() -> None:
     lines = printed().splitlines()
     assert len(lines) <= 24
@@ -59,6 +60,7 @@ def test_the_overview_fits_a_screen_and_ends_with_the_number_of_findings() -> No
     assert selected[-1].startswith(f"{len(vote.FINDINGS)} of {len(entries())} findings (--decision check)")
 
 
+@pytest.mark.slow
 def test_the_list_has_one_line_for_each_finding_and_the_matrices_need_a_flag() -> None:
     lines = [line for line in printed("--verbose").splitlines() if re.match(r"[A-Z]\d\d ", line)]
     assert [line[:3] for line in lines] == [
@@ -76,6 +78,7 @@ def test_the_list_has_one_line_for_each_finding_and_the_matrices_need_a_flag() -
         assert f" {prop.name}: " in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("number", "matrix"),
     [("Q01", "hammer2_xop_collect "), ("F01", "Properties of resolve"), ("P01", "The effect of disabling")],
@@ -103,6 +106,7 @@ def test_a_finding_of_the_vote_is_not_reproduced_by_another_defect(monkeypatch: 
     assert "top_tid is not needed any more" in run("Q09", "--reproduce").stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", FINDINGS)
 def test_a_finding_shows_its_claims_lines_defect_and_repair(number: str) -> None:
     finding = FINDINGS[number]
@@ -114,6 +118,7 @@ def test_a_finding_shows_its_claims_lines_defect_and_repair(number: str) -> None
     assert in_one_line(finding.mended) in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", DECISION_FINDINGS)
 def test_the_printed_command_reproduces_the_example(number: str) -> None:
     text = printed(number)
@@ -126,6 +131,7 @@ def test_the_printed_command_reproduces_the_example(number: str) -> None:
         assert f"error {again['error']}, flags {again['flags']:#x}" in line
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", DECISION_FINDINGS)
 def test_the_original_violates_a_property_and_the_repair_alone_fixes_it(number: str) -> None:
     finding = FINDINGS[number]
@@ -141,6 +147,7 @@ def test_the_original_violates_a_property_and_the_repair_alone_fixes_it(number: 
     assert judge(prop, example, SEED._replace(**{finding.repair: True})).holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", DECISION_FINDINGS)
 def test_the_example_without_a_repair_fails_with_all_others(number: str) -> None:
     finding = FINDINGS[number]
@@ -159,6 +166,7 @@ def test_in_the_example_of_f03_one_master_with_a_higher_tid_breaks_the_quorum() 
     assert efforts()["F03"]["size"] == "3 slots"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("semantics", "error", "modified"),
     [("original", 0, [0]), ("repaired-2,-rechecked_write", 0, []), ("repaired-2", Error.INCOMPLETE, [])],
@@ -174,6 +182,7 @@ def test_in_the_program_of_f21_a_write_without_a_majority_succeeds_unless_repair
     assert int(capsys.readouterr().out) == error
 
 
+@pytest.mark.slow
 def test_most_findings_of_the_decision_have_an_example_of_the_original() -> None:
     found = json.loads(printed("--json"))["findings"]
     assert sum(found[number]["seed_example"] is not None for number in DECISION_FINDINGS) >= len(DECISION_FINDINGS) - 1
@@ -215,6 +224,7 @@ def test_no_such_finding_is_bad_usage(number: str) -> None:
     assert ", Q01 to Q13, R01 to R10, S01 to S19, V01 to V" in result.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", ["F3", "f003", "p1"])
 def test_a_number_may_be_written_without_its_zero(number: str) -> None:
     assert printed(number) == printed(f"{number[0].upper()}0{number[-1]}")
@@ -247,6 +257,7 @@ def test_the_overview_names_every_finding_of_the_protocol_and_its_matrix() -> No
     assert "disable_on_disconnect     one client                 holds" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", PROTOCOL_NUMBERS)
 def test_a_finding_of_the_protocol_shows_its_shortest_counterexample(number: str) -> None:
     text = printed(number)
@@ -286,6 +297,7 @@ def test_a_defect_in_the_comments_is_shown_with_its_claims_and_lines(finding: Li
         assert in_one_line(f"{name} ({CLAIMS[name].lines or 'derived'}): {CLAIMS[name].promise}") in text
 
 
+@pytest.mark.slow
 def test_json_output_contains_the_protocol_findings() -> None:
     found = json.loads(printed("--json"))["protocol"]
     assert list(found["findings"]) == PROTOCOL_NUMBERS

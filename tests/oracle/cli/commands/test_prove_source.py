@@ -112,6 +112,7 @@ def test_another_way_to_resolve_is_proved_for_the_original_and_refuted_for_the_r
     assert len(list(Path("divergences").iterdir())) == 1
 
 
+@pytest.mark.slow
 def test_a_missing_assertion_is_refuted():
     result = prove(edited(RESOLVE, "KKASSERT(kind != type);", ""), "--semantics", "seed")
     assert "refuted with 2 slots" in result.stdout
@@ -190,12 +191,14 @@ def test_undefined_behaviour_is_refuted(body, behaviour):
     assert re.search(rf"port\.c:2: .*{re.escape(behaviour)}", result.stdout)
 
 
+@pytest.mark.slow
 def test_a_loop_beyond_the_limit_is_undecided():
     result = prove(as_check("for (int i = 0; i < 1000; i++) ; return 0;"), *CHECK)
     assert result.exit_code == 3
     assert "port.c:1: the loop may take more than 300 rounds" in result.stdout
 
 
+@pytest.mark.slow
 def test_an_output_that_keeps_its_old_value_is_refuted():
     result = prove(edited(EXAMPLE, "cluster->focus = NULL;", ""), *CHECK)
     assert result.exit_code == 1
@@ -301,6 +304,7 @@ def test_the_report_says_what_was_read_and_what_was_assumed():
     assert (broken.exit_code, again.exit_code) == (1, 1)
 
 
+@pytest.mark.slow
 def test_a_timeout_is_undecided():
     result = prove(EXAMPLE, *CHECK, "--timeout", "0.001")
     assert result.exit_code == 3
@@ -363,6 +367,7 @@ def test_a_counterexample_is_replayed_on_the_compiled_port():
     assert "-- COMMAND" in alone.stderr
 
 
+@pytest.mark.slow
 def test_the_previous_ddflag_takes_every_value():
     result = prove(edited(EXAMPLE, "cluster->focus = NULL;", "cluster->focus = NULL; cluster->ddflag &= 1;"), *CHECK)
     assert result.exit_code == 1
@@ -404,6 +409,7 @@ def test_a_result_is_printed_before_larger_sizes_are_tried(monkeypatch):
     assert said.index("refuted   access_needs_agreement") < said.index("trying 1 slots")
 
 
+@pytest.mark.slow
 def test_a_syntax_error_inside_a_function_has_its_own_line():
     line = EXAMPLE[: EXAMPLE.index("holders++")].count("\n") + 1
     assert f"port.c:{line}: cannot parse" in prove(edited(EXAMPLE, "holders++", "holders +"), *CHECK).stderr
@@ -443,6 +449,7 @@ def test_a_property_that_a_panic_keeps_out_of_reach_is_vacuous(asserted):
     assert "an assertion fails" in result.stdout
 
 
+@pytest.mark.slow
 def test_a_property_of_success_is_vacuous_for_a_port_that_always_fails():
     found = standings(prove(as_check("return cluster->error = 1;"), *PROPERTIES, "--json", "success_needs", "recorded"))
     assert found["success_needs_a_quorum"]["answer"] == "vacuous"

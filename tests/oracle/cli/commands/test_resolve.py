@@ -200,6 +200,7 @@ def test_there_is_no_quorum_without_a_pfs_and_no_tid_without_votes() -> None:
     assert json_report("--nmasters 2 master:0")["quorum"]["tid"] == 0
 
 
+@pytest.mark.slow
 @given(configurations(), ANY_SEMANTICS)
 def test_every_error_and_denied_access_has_a_reason(configuration: Configuration, semantics: Semantics) -> None:
     explanation = explain(configuration, semantics)
@@ -220,6 +221,7 @@ def test_a_disabled_repair_is_not_mentioned(configuration: Configuration) -> Non
     assert "repair" not in repr(whole)
 
 
+@pytest.mark.slow
 @given(configurations(), ANY_SEMANTICS)
 def test_the_focus_is_a_counted_member_or_the_prior_focus(configuration: Configuration, semantics: Semantics) -> None:
     explanation = explain(configuration, semantics)

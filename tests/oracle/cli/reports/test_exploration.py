@@ -49,6 +49,7 @@ def starvation_cycle() -> tuple[Model[Any, Any], Trace]:
 # ---------------------------------------------------------------- tables
 
 
+@pytest.mark.slow
 def test_the_table_has_a_column_per_node_and_client_and_a_row_of_changes_per_step() -> None:
     model, trace = lost_write_trace()
     heads = columns(trace)
@@ -61,6 +62,7 @@ def test_the_table_has_a_column_per_node_and_client_and_a_row_of_changes_per_ste
     assert lines[-1][-1] == "known a"
 
 
+@pytest.mark.slow
 def test_action_arguments_are_labelled_as_client_or_node() -> None:
     model, trace = lost_write_trace()
     actions = [line[1].replace("\n", "") for line in rows(model, trace)]
@@ -75,6 +77,7 @@ def test_action_arguments_are_labelled_as_client_or_node() -> None:
     assert trace.steps[1].title == "Deliver(0, 0)"
 
 
+@pytest.mark.slow
 def test_the_last_row_shows_the_complete_final_state() -> None:
     model, trace = lost_write_trace()
     last = dict(zip(columns(trace), whole(model, trace), strict=True))
@@ -138,6 +141,7 @@ def test_tables_are_not_wrapped_in_a_pipe() -> None:
     assert all(len(line) > 80 for line in drawn)
 
 
+@pytest.mark.slow
 def test_a_narrow_terminal_gets_one_line_per_cell() -> None:
     model, trace = lost_write_trace()
     for width, table in ((80, False), (120, True)):
@@ -209,6 +213,7 @@ def test_switches_and_derived_bounds_appear_in_text_json_and_itf(tmp_path: Path)
     assert (about["bounds"]["slaves"], about["bounds"]["soft_masters"]) == (0, 1)
 
 
+@pytest.mark.slow
 def test_symmetry_without_interchangeable_nodes_prints_a_note() -> None:
     printed = run_explore("tree", "--tids", "1", "--symmetry")
     assert "no two nodes of this tree are alike: --symmetry changes nothing" in printed.stderr

@@ -94,6 +94,7 @@ def test_an_earlier_backup_is_not_mistaken_for_a_new_one(tmp_path):
     assert [path.name for path in tmp_path.rglob("*")] == ["backup"]
 
 
+@pytest.mark.slow
 def test_writes_between_all_steps_do_not_reach_the_backup(store, tmp_path, copy_store, monkeypatch):
     numbers = itertools.count(1)
     with h2.open(store) as source, h2.create(tmp_path / "backup", masters=1) as target:
@@ -114,6 +115,7 @@ def test_writes_between_all_steps_do_not_reach_the_backup(store, tmp_path, copy_
     assert version_in(tmp_path / "backup") == 0
 
 
+@pytest.mark.slow
 def test_a_backup_that_fails_says_so_and_leaves_no_snapshot(store, copy_store):
     with h2.open(store) as source, h2.create(masters=1, size=1 << 19) as target:
         source.put("too large", bytes(range(256)) * 4000)
@@ -124,6 +126,7 @@ def test_a_backup_that_fails_says_so_and_leaves_no_snapshot(store, copy_store):
         assert source.snapshots() == []
 
 
+@pytest.mark.slow
 @needs_seek_hole
 def test_a_sparse_file_stays_sparse(store, copy_store):
     with h2.open(store) as source, h2.create(masters=1, size=1 << 20) as target:

@@ -53,6 +53,7 @@ def test_get_returns_the_content_of_put(store: Path, tmp_path: Path, size: int) 
     assert good("ls", store) == f"{size:>12} file\n".encode()
 
 
+@pytest.mark.slow
 def test_put_reads_standard_input_and_replaces(store: Path) -> None:
     for data in (b"one", b"the other" * 1000, b""):
         good("put", store, "-", "name", stdin=data)
@@ -60,6 +61,7 @@ def test_put_reads_standard_input_and_replaces(store: Path) -> None:
     assert len(good("ls", store).splitlines()) == 1
 
 
+@pytest.mark.slow
 def test_names_are_bytes(store: Path) -> None:
     for name in (b"\xff\xfe\n", b"n" * 255, "ünïcode".encode(), b" ", b"-" * 2):
         good("put", store, "--", "-", name, stdin=name)
@@ -94,6 +96,7 @@ def test_rm_removes_a_file_but_not_from_a_snapshot(store: Path) -> None:
     assert "is not a snapshot" in refused("snapshot", store, "ROOT", "--delete")
 
 
+@pytest.mark.slow
 def test_status_shows_quorum_and_focus(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"x")
     status = json.loads(good("status", store, "--json"))
@@ -107,6 +110,7 @@ def test_status_shows_quorum_and_focus(store: Path) -> None:
     assert "focus     slot 0" in text
 
 
+@pytest.mark.slow
 def test_only_resync_writes_to_a_slave_unless_the_repair_is_disabled(tmp_path: Path) -> None:
     """The original writes to every member. The slave's status must be correct under both semantics."""
     said, tids = {}, []
@@ -149,6 +153,7 @@ def test_panic_of_the_original_is_reported(tmp_path: Path) -> None:
     assert not (tmp_path / "s").exists()
 
 
+@pytest.mark.slow
 def test_two_of_three_masters_are_enough_and_one_is_not(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"x")
     (store / "1.img").unlink()
@@ -181,6 +186,7 @@ def test_invalid_request_exits_2_with_one_line(store: Path, tmp_path: Path) -> N
 COMMANDS = [("put", "/dev/null"), ("get", "a"), ("ls",), ("rm", "a"), ("snapshot", "s"), ("status",)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", COMMANDS, ids=lambda command: command[0])
 def test_invalid_store_exits_2_with_one_line(store: Path, tmp_path: Path, command: tuple[str, ...]) -> None:
     def says(directory: Path, what: str) -> None:
@@ -215,6 +221,7 @@ def test_a_truncated_image_is_refused(tmp_path: Path, masters: int, cut_off: int
     assert f"the volume has 4194304 bytes, the device {cut_off}: truncated?" in refused("ls", tmp_path / "s")
 
 
+@pytest.mark.slow
 def test_invalid_put_prints_one_line_and_changes_nothing(store: Path, tmp_path: Path) -> None:
     before = [path.read_bytes() for path in sorted(store.iterdir())]
     assert refused("put", store, tmp_path) == f"{tmp_path}: Is a directory"
@@ -231,6 +238,7 @@ def test_a_file_that_changes_while_it_is_put_is_refused(change: int) -> None:
         list(pieces_of(content, (2 << 20) + change, "file"))
 
 
+@pytest.mark.slow
 def test_put_reads_a_source_of_unknown_size_to_its_end(store: Path, tmp_path: Path) -> None:
     good("put", store, "/proc/self/status")
     assert b"VmPeak" in good("get", store, "status")
@@ -240,6 +248,7 @@ def test_put_reads_a_source_of_unknown_size_to_its_end(store: Path, tmp_path: Pa
     assert good("get", store, "pipe").splitlines()[-1] == b"100000"
 
 
+@pytest.mark.slow
 def test_get_writes_through_links_and_into_devices_and_replaces_neither(store: Path, tmp_path: Path) -> None:
     good("put", store, "-", "a", stdin=b"content")
     (tmp_path / "link").symlink_to(tmp_path / "target")
@@ -354,6 +363,7 @@ def test_progress_is_shown_on_a_terminal(store: Path, tmp_path: Path) -> None:
         assert b"MB" in shown
 
 
+@pytest.mark.slow
 def test_a_file_that_does_not_fit_is_refused_before_anything_is_changed(store: Path, tmp_path: Path) -> None:
     good("put", store, "-", "a", stdin=b"x" * 100_000)
     before = [path.read_bytes() for path in sorted(store.iterdir())]
@@ -369,6 +379,7 @@ def test_a_second_process_is_refused(store: Path) -> None:
     good("ls", store)
 
 
+@pytest.mark.slow
 def test_fsck_reports_damage(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"find me" * 1000)
     content = bytearray((store / "1.img").read_bytes())
@@ -391,6 +402,7 @@ def name_from(printed: str) -> bytes:
     return b"".join(bytes([ord(c) - 0xDC00]) if 0xDC00 <= ord(c) <= 0xDCFF else c.encode() for c in plain)
 
 
+@pytest.mark.slow
 def test_ls_escapes_each_name_reversibly_onto_one_line(store: Path) -> None:
     for name in AWKWARD:
         good("put", store, "-", name)
@@ -400,6 +412,7 @@ def test_ls_escapes_each_name_reversibly_onto_one_line(store: Path) -> None:
     assert "\\xe2\\x80\\xa8" in good("ls", store).decode()
 
 
+@pytest.mark.slow
 def test_get_keeps_the_mode_of_the_file_that_it_replaces(store: Path, tmp_path: Path) -> None:
     good("put", store, "-", "secret", stdin=b"new")
     (file := tmp_path / "private").touch(0o600)
@@ -407,6 +420,7 @@ def test_get_keeps_the_mode_of_the_file_that_it_replaces(store: Path, tmp_path: 
     assert (file.read_bytes(), file.stat().st_mode & 0o777) == (b"new", 0o600)
 
 
+@pytest.mark.slow
 def test_get_to_a_hyphen_is_standard_output(store: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     good("put", store, "-", "a", stdin=b"content")
     monkeypatch.chdir(tmp_path)
@@ -414,6 +428,7 @@ def test_get_to_a_hyphen_is_standard_output(store: Path, tmp_path: Path, monkeyp
     assert not (tmp_path / "-").exists()
 
 
+@pytest.mark.slow
 def test_get_never_overwrites_an_image_of_the_store(store: Path, tmp_path: Path) -> None:
     good("put", store, "-", "a", stdin=b"content")
     before = {path.name: path.read_bytes() for path in store.iterdir()}
@@ -426,6 +441,7 @@ def test_get_never_overwrites_an_image_of_the_store(store: Path, tmp_path: Path)
     assert (store / "beside").read_bytes() == b"content"
 
 
+@pytest.mark.slow
 def test_a_snapshot_stays_deleted_when_most_of_its_first_holders_return(tmp_path: Path) -> None:
     store = tmp_path / "store"
     good("init", store, "--masters", "5", "--size", "1M")
@@ -445,6 +461,7 @@ def test_a_snapshot_stays_deleted_when_most_of_its_first_holders_return(tmp_path
     assert "there is no snapshot 'daily'" in refused("get", store, "f", "--snapshot", "daily")
 
 
+@pytest.mark.slow
 def test_a_snapshot_that_was_deleted_while_a_node_was_away_does_not_vote_for_a_new_one_of_its_name(
     tmp_path: Path,
 ) -> None:

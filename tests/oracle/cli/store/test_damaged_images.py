@@ -28,6 +28,7 @@ def store(tmp_path: Path) -> Path:
     return directory
 
 
+@pytest.mark.slow
 def test_reading_commands_work_on_read_only_images(store: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Even after a crash has left a generation unconfirmed, which a writable image would settle."""
     good("put", store, "-", "a", stdin=b"flushed")
@@ -57,6 +58,7 @@ def test_reading_commands_work_on_read_only_images(store: Path, monkeypatch: pyt
     assert changed == {"0.img", "1.img", "2.img"}  # the slave has no unconfirmed generation
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("masters", [2, 4])
 def test_half_of_the_masters_is_no_majority(tmp_path: Path, masters: int) -> None:
     directory = tmp_path / "store"
@@ -70,12 +72,14 @@ def test_half_of_the_masters_is_no_majority(tmp_path: Path, masters: int) -> Non
     assert run("get", directory, "a").stdout_bytes == b"of all"
 
 
+@pytest.mark.slow
 def test_put_reports_a_closed_standard_input(store: Path) -> None:
     ended = subprocess.run(f"{COMMAND} store put {store} - a <&-", shell=True, capture_output=True, check=False)  # noqa: S602 - a shell closes it
     assert ended.returncode == 2
     assert ended.stderr == b"hammer2-cluster: standard input: is closed\n"
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(60)
 def test_fifo_in_place_of_an_image_is_reported_without_blocking(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"content")
@@ -122,6 +126,7 @@ def test_every_command_names_a_node_that_fails_during_it(store: Path, tmp_path: 
         assert [node["tid"] >> 32 for node in nodes] == [3, 3, 3, 1], "a damaged inode is removed without reading it"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("what", ["ROOT", "super-root"])
 def test_status_reports_a_node_with_a_damaged_root(store: Path, what: str) -> None:
     good("put", store, "-", "a", stdin=b"content")
@@ -147,6 +152,7 @@ def test_status_reports_a_node_with_a_damaged_root(store: Path, what: str) -> No
     )
 
 
+@pytest.mark.slow
 def test_a_snapshot_is_made_on_a_node_where_another_one_is_damaged(store: Path) -> None:
     good("put", store, "-", "a", stdin=b"content")
     good("snapshot", store, "first")
@@ -166,6 +172,7 @@ def test_a_snapshot_is_made_on_a_node_where_another_one_is_damaged(store: Path) 
     assert run("rescue", store, "0", "a", "--snapshot", "first").stdout == "content"
 
 
+@pytest.mark.slow
 def test_fsck_reports_a_damaged_header_copy_as_harmless(store: Path) -> None:
     content = bytearray((store / "1.img").read_bytes())
     content[3 * 4096 + 100] ^= 1
@@ -223,6 +230,7 @@ def test_a_node_that_lost_headers_stays_out_until_it_is_replaced(store: Path, ne
     assert run("get", store, "a").stdout_bytes == b"newer"
 
 
+@pytest.mark.slow
 def test_two_nodes_that_lost_their_newest_headers_do_not_outvote_the_one_that_has_the_last_version(store: Path) -> None:
     for content in (b"old", b"new"):
         good("put", store, "-", "a", stdin=content)
@@ -234,6 +242,7 @@ def test_two_nodes_that_lost_their_newest_headers_do_not_outvote_the_one_that_ha
         assert "no quorum" in result.stderr
 
 
+@pytest.mark.slow
 def test_fsck_names_the_damaged_files(store: Path) -> None:
     good("put", store, "-", b"a\nb", stdin=b"content of the file" * 5000)
     corrupt(store / "1.img", b"content of the file" * 3000)

@@ -53,6 +53,7 @@ def heals(store):
     good("status", store, "--check")
 
 
+@pytest.mark.slow
 def test_a_deleted_snapshot_does_not_return(store):
     good("snapshot", store, "nightly")
     fail(store, "0")
@@ -83,6 +84,7 @@ def test_rolling_replacement_keeps_snapshots_and_their_sharing(store):
     good("fsck", store)
 
 
+@pytest.mark.slow
 def test_the_space_of_a_deleted_snapshot_is_freed_for_the_resync(store):
     good("put", store, "-", "large", stdin=bytes(1_100_000))
     good("snapshot", store, "old")
@@ -146,6 +148,7 @@ def test_a_lost_directory_block_is_named_and_can_be_removed(store):
     assert json.loads(good("ls", store, "--json"))["files"] == listing["files"]
 
 
+@pytest.mark.slow
 def test_a_refused_remove_never_takes_effect(store):
     fail(store, "12", "write")
     refused("rm", store, "precious")
@@ -169,6 +172,7 @@ def test_replace_saves_the_last_good_copy(store, text, away):
     assert good("get", store, "precious") == good("get", store, "precious", "--snapshot", "s") == DATA
 
 
+@pytest.mark.slow
 def test_an_interrupted_replace_keeps_the_old_image(store, monkeypatch):
     def interrupt(_):
         raise KeyboardInterrupt
@@ -220,6 +224,7 @@ def test_two_histories_are_refused_until_the_operator_chooses(store, restored, w
     good("replace", store, "0")
 
 
+@pytest.mark.slow
 def test_a_resync_without_the_witness_does_not_hide_a_restore(store):
     restore_after_a_write(store, "0", "1")
     fail(store, "0")
@@ -229,6 +234,7 @@ def test_a_resync_without_the_witness_does_not_hide_a_restore(store):
     assert "restored from a backup" in refused("resync", store)
 
 
+@pytest.mark.slow
 def test_a_witness_that_cannot_promise_still_counts(store):
     restore_after_a_write(store, "0", "1")
     fail(store, "0", "write")
@@ -251,6 +257,7 @@ def test_status_works_beside_another_user(store):
         good("status", store, "--check")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["full", "write", "read"])
 def test_status_says_writable_only_if_it_is(store, how):
     fail(store, "01", how)

@@ -54,6 +54,7 @@ def is_sound(store: Path) -> bool:
     return all(not node["problems"] for node in report["nodes"])
 
 
+@pytest.mark.slow
 @pytest.mark.claims("C82", "C83", "C84", "C92")
 @pytest.mark.parametrize("how", SAYS)
 def test_store_survives_reports_and_recovers_from_a_node_failure(store: Path, how: str) -> None:
@@ -77,6 +78,7 @@ def test_store_survives_reports_and_recovers_from_a_node_failure(store: Path, ho
     assert is_sound(store)
 
 
+@pytest.mark.slow
 def test_cause_of_the_first_missed_write_is_shown_until_resync(store: Path) -> None:
     good("fail", store, "1", "--how", "write")
     run("put", store, "-", "during", stdin=b"written by two of three")
@@ -95,6 +97,7 @@ def test_cause_of_the_first_missed_write_is_shown_until_resync(store: Path) -> N
     assert not (store / CAUSES).exists()
 
 
+@pytest.mark.slow
 def test_unreadable_causes_file_is_ignored(store: Path) -> None:
     good("fail", store, "1", "--how", "disconnect")
     run("put", store, "-", "during", stdin=b"written by two of three")
@@ -104,6 +107,7 @@ def test_unreadable_causes_file_is_ignored(store: Path) -> None:
         assert [entry["why"] for entry in status(store)["queue"]] == ["disconnected"], "as it is seen now"
 
 
+@pytest.mark.slow
 def test_a_failure_is_kept_until_the_node_is_reconnected(store: Path) -> None:
     good("fail", store, "2", "--how", "stall")
     for _ in range(2):
@@ -113,6 +117,7 @@ def test_a_failure_is_kept_until_the_node_is_reconnected(store: Path) -> None:
     assert not (store / FILE).exists()
 
 
+@pytest.mark.slow
 def test_write_without_a_quorum_prints_one_line_and_changes_nothing(store: Path) -> None:
     good("fail", store, "0", "--how", "stall")
     good("fail", store, "1", "--how", "disconnect")
@@ -132,6 +137,7 @@ def test_resync_without_a_quorum_names_the_failures(store: Path) -> None:
     assert re.search("node 0: .*write error; node 1: .*write error", refused("resync", store))
 
 
+@pytest.mark.slow
 def test_resync_copies_only_changes(store: Path) -> None:
     for n in range(6):
         good("put", store, "-", f"file {n}", stdin=b"x" * 5000)
@@ -162,6 +168,7 @@ def test_resync_shows_progress_on_a_terminal(store: Path) -> None:
     assert "node 1: in sync, 300 blocks copied" in printed
 
 
+@pytest.mark.slow
 def test_resync_names_a_node_that_it_cannot_update_with_the_reason(store: Path) -> None:
     good("fail", store, "1", "--how", "write")
     run("put", store, "-", "more", stdin=b"x")
@@ -184,6 +191,7 @@ def test_each_absence_of_a_node_begins_an_epoch_so_that_no_tid_is_used_twice(sto
     assert epochs == sorted(set(epochs))
 
 
+@pytest.mark.slow
 def test_two_masters_with_different_versions_are_queued_and_the_newer_one_wins(tmp_path: Path) -> None:
     store = tmp_path / "two"
     good("init", store, "--masters", "2", "--size", "1M")
@@ -258,6 +266,7 @@ def test_unreadable_blocks_are_queued_and_copied_again(store: Path, reader: list
     assert good("get", store, "big") == b"".join(blocks)
 
 
+@pytest.mark.slow
 def test_a_new_medium_without_room_for_the_files_is_refused_and_the_old_one_stays(store: Path) -> None:
     good("put", store, "-", "big", stdin=bytes(600_000))
     before = (store / "2.img").read_bytes()
@@ -265,6 +274,7 @@ def test_a_new_medium_without_room_for_the_files_is_refused_and_the_old_one_stay
     assert (store / "2.img").read_bytes() == before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("remaining", "cause"), [([1], "the size is too small"), ([], "no quorum")])
 def test_nodes_may_drop_out_while_the_size_of_a_new_medium_is_checked(store, monkeypatch, remaining, cause):
     good("put", store, "-", "big", stdin=bytes(600_000))
@@ -282,6 +292,7 @@ def test_nodes_may_drop_out_while_the_size_of_a_new_medium_is_checked(store, mon
     assert (store / "2.img").read_bytes() == before
 
 
+@pytest.mark.slow
 def test_image_locked_by_a_hung_process_is_skipped_once_disconnected(store: Path) -> None:
     good("put", store, "-", "c", stdin=b"content")
     with closing(FileDevice(store / "1.img")):

@@ -185,6 +185,7 @@ def test_two_client_processes_stay_linearizable_under_kills_stops_and_partitions
     assert not result.violation()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("numeric", ["127.0.0.1", "::1"])
 def test_a_host_name_may_have_an_underscore_and_only_an_ipv6_address(store, tmp_path, monkeypatch, numeric):
     resolve = socket.getaddrinfo
@@ -244,6 +245,7 @@ def test_damage_is_reported_to_every_client_until_a_repair_even_after_a_restart(
                 assert h2.status(tmp_path / "monitor").healthy
 
 
+@pytest.mark.slow
 def test_access_is_shown_while_the_last_version_is_on_one_of_two_masters(store):
     good("fail", store, "2", "--how", "disconnect")
     run("put", store, "-", "a", stdin=b"x")
@@ -280,3 +282,10 @@ def test_watch_heals_a_local_store_without_keeping_it_locked_and_ends_on_sigterm
             watcher.terminate()
         assert watcher.stderr.read().endswith("INFO stopped\n")
     assert watcher.returncode == 0
+
+
+def test_the_node_command_makes_keys_that_load(tmp_path):
+    result = CliRunner().invoke(main, ["node", "keys", str(tmp_path / "keys")])
+    assert result.exit_code == 0, result.output
+    node, client = (load_keys(tmp_path / "keys", role, Address("node_0", 0)) for role in ("node", "client"))
+    assert node.public != client.public

@@ -48,6 +48,7 @@ def synced(monkeypatch):
     return events
 
 
+@pytest.mark.slow
 def test_a_pipe_gets_the_content_by_the_name_of_its_descriptor(copy_to):
     reading, writing = os.pipe()
     with os.fdopen(reading, "rb") as pipe, ThreadPoolExecutor(1) as pool:
@@ -59,6 +60,7 @@ def test_a_pipe_gets_the_content_by_the_name_of_its_descriptor(copy_to):
         assert received.result() == DATA
 
 
+@pytest.mark.slow
 def test_a_fifo_gets_the_content_and_stays_one(copy_to, tmp_path):
     os.mkfifo(fifo := tmp_path / "fifo")
     (tmp_path / "link").symlink_to(fifo)
@@ -72,6 +74,7 @@ def test_a_fifo_gets_the_content_and_stays_one(copy_to, tmp_path):
     assert fifo.is_fifo()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mode", ["ab", "wb"])
 def test_an_open_log_keeps_its_earlier_and_later_lines(copy_to, tmp_path, synced, mode):
     log = tmp_path / "log"
@@ -97,11 +100,13 @@ def test_standard_output_may_be_a_pipe_or_a_log(store, tmp_path, name):
     assert log.read_bytes() == b"earlier\n" + DATA + b"later\n"
 
 
+@pytest.mark.slow
 def test_a_file_is_synced_before_it_gets_its_name_and_the_name_afterwards(copy_to, tmp_path, synced):
     copy_to(tmp_path / "copy")
     assert synced == [((tmp_path / "copy").stat().st_ino, len(DATA)), ["copy", "store"]]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "is_copied"), [(errno.EIO, False), (errno.ENOSPC, False), (errno.EINVAL, True)])
 def test_a_failed_sync_keeps_the_old_file_unless_there_is_no_sync(store, tmp_path, monkeypatch, number, is_copied):
     def fail(_):
@@ -117,6 +122,7 @@ def test_a_failed_sync_keeps_the_old_file_unless_there_is_no_sync(store, tmp_pat
     assert sorted(path.name for path in tmp_path.iterdir()) == ["copy", "store"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("dangles", [False, True])
 def test_a_link_stays_and_its_target_gets_the_content(copy_to, tmp_path, dangles):
     target = tmp_path / "target"
@@ -129,6 +135,7 @@ def test_a_link_stays_and_its_target_gets_the_content(copy_to, tmp_path, dangles
     assert dangles or stat.S_IMODE(target.stat().st_mode) == 0o600
 
 
+@pytest.mark.slow
 def test_an_unusable_output_is_refused_by_name(store, tmp_path):
     (tmp_path / "loop").symlink_to("loop")
     for output in (tmp_path / "loop", tmp_path, tmp_path / "missing" / "copy", "/dev/fd/987"):

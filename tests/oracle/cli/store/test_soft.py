@@ -27,7 +27,6 @@ def test_a_soft_master_is_used_alone_and_merged_by_replace(tmp_path):
     assert good("get", tmp_path, conflict["name"]) == b"hard"
 
 
-@pytest.mark.slow
 def test_merge_follows_and_names_what_it_leaves_out(tmp_path):
     good("init", tmp_path, "--masters=1", "--soft-masters=1", "--size=1M")
     good("put", tmp_path, "-", "hard", stdin=b"hard")

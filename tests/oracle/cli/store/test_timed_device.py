@@ -103,6 +103,7 @@ def test_hung_device_fails_and_gets_no_further_calls(below: Hanging, what: str) 
     assert below.closed
 
 
+@pytest.mark.slow
 def test_each_of_several_threads_gets_its_own_answers(below: Hanging) -> None:
     device = timed(below, answer_seconds=60)
     for n in range(8):

@@ -87,6 +87,7 @@ def test_status_that_times_out_is_not_healthy(store):
     assert (result.exit_code, result.stderr) == (1, "hammer2-cluster: timed out after 0 s\n")
 
 
+@pytest.mark.slow
 def test_resync_finishes_a_replacement_that_timed_out(store, monkeypatch):
     swap = Repair.swap
 
@@ -103,12 +104,14 @@ def test_resync_finishes_a_replacement_that_timed_out(store, monkeypatch):
     good("status", store, "--check")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("in_pauses")
 def test_replace_does_not_wait_if_the_quorum_needs_the_node(store):
     good("fail", store, "1", "--how", "disconnect")
     assert refused(*WAIT, "replace", store, "2").endswith("the others need it: no quorum without it")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("in_pauses")
 @pytest.mark.parametrize("command", INSPECT)
 def test_inspection_needs_no_quorum_and_does_not_wait(store, command):

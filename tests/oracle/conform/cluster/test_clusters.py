@@ -97,6 +97,7 @@ def test_a_divergence_is_replayed_with_its_profile():
     assert run("replay", "divergences").exit_code == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["--fault-rounds 0", "--concurrent-only"])
 def test_a_run_without_faults_is_undecided(options):
     report, verdicts = conform(options, [*DICTIONARY, "skips-faults", "concurrent"])
@@ -149,6 +150,7 @@ def test_a_failure_ends_with_commands_that_check_the_history_and_rerun_the_test(
     assert saved_faults() == faults != []
 
 
+@pytest.mark.slow
 def test_replay_of_a_history_prints_what_to_run_in_one_line():
     rerun = json.loads(run("conform", "--json", *OUTAGE, "--seed", "7", "--", *STAYS_DOWN).stdout)["reproduce"]
     for place in ("divergences", "divergences/history.jsonl", "divergences/history.rerun.json"):

@@ -93,6 +93,7 @@ def violated_rules(judgements: list[ScenarioJudgement]) -> set[str]:
     return {rule.name for judgement in judgements if judgement.breach for rule in judgement.breach.rules}
 
 
+@pytest.mark.slow
 def test_a_correct_cluster_passes() -> None:
     report = conformance_report(plan=Plan(lives=60, timeout=30))
     assert report.status == Exit.AGREE, [*drawn(report.tally.first[0], report.semantics)]
@@ -228,6 +229,7 @@ def test_scenarios_use_only_declared_capabilities(monkeypatch: pytest.MonkeyPatc
     )  # type: ignore[union-attr]  # scenarios
 
 
+@pytest.mark.slow
 def test_random_scenarios_are_never_empty(monkeypatch: pytest.MonkeyPatch) -> None:
     asked: list[Program] = []
 
@@ -241,6 +243,7 @@ def test_random_scenarios_are_never_empty(monkeypatch: pytest.MonkeyPatch) -> No
     assert all(program.steps for program in asked)
 
 
+@pytest.mark.slow
 def test_skipped_scenarios_are_counted_with_their_reason() -> None:
     report = conformance_report("skip")
     assert report.status == Exit.AGREE
@@ -254,6 +257,7 @@ def test_a_cluster_that_acknowledges_no_put_is_undecided() -> None:
     assert report.stopped == "no put was acknowledged, so safety was not tested"
 
 
+@pytest.mark.slow
 def test_a_port_is_tested_only_on_the_parts_that_it_offers() -> None:
     assert not any("scenarios" in name for name in conformance_report("").tally.campaigns if name == "smoke")
     decisions = [sys.executable, str(PORTS / "port.py"), "seed"]
@@ -505,6 +509,7 @@ def test_an_invalid_cluster_is_rejected(nodes: list[str], pfs_nmasters: int) -> 
         msgspec.convert({"nodes": nodes, "pfs_nmasters": pfs_nmasters}, ScenarioQuestion)
 
 
+@pytest.mark.slow
 def test_a_saved_scenario_with_an_unknown_node_is_rejected(tmp_path: Path) -> None:
     [path, *_] = save(records(conformance_report("forgets"), PORT, "conform ..."), tmp_path)
     path.write_text(path.read_text().replace('"node": 2', '"node": 3').replace('"node": 0', '"node": 3'))
@@ -512,6 +517,7 @@ def test_a_saved_scenario_with_an_unknown_node_is_rejected(tmp_path: Path) -> No
         list(read(path))
 
 
+@pytest.mark.slow
 def test_replay_reports_the_actual_answer(tmp_path: Path) -> None:
     [path, *_] = save(records(conformance_report("forgets"), [*PORT, "forgets"], "conform ..."), tmp_path)
     finished = subprocess.run([PROGRAM, "replay", "--json", path], capture_output=True, text=True, check=False)
@@ -538,6 +544,7 @@ def test_the_command_line_draws_nodes_as_columns_and_steps_as_rows(tmp_path: Pat
     assert "    expected node 2 not synchronized: it is down and missed a change, got synchronized\n" in finished.stdout
 
 
+@pytest.mark.slow
 def test_the_page_highlights_only_the_differences() -> None:
     report = conformance_report("forgets")
     [section] = page(report, records(report, PORT, "conform ...")[:1], []).split("<section>")[1:]

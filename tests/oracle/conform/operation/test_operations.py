@@ -371,6 +371,7 @@ def test_every_operation_but_the_plain_sleep_has_a_rule() -> None:
     assert {op for op in STEPS if not rules(op)} == {"env", "wait"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=["seed", "repaired"])
 def test_expected_transcripts_match_the_reference_under_random_faults(semantics: Semantics) -> None:
     random = Random(11)

@@ -160,6 +160,7 @@ def test_any_reply_is_explained_only_where_the_original_asserts(outcome):
     assert {unexplained(case, reply) for case in cases()[:33]} == {1}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("outcome", ["ok", "kkassert:L1"])
 def test_inference_of_resolve_accepts_any_answer_only_where_the_original_asserts(outcome):
     right = [(case, answer(resolve(*case, SEED))) for case in smoke()]

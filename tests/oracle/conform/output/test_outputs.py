@@ -53,6 +53,7 @@ def suite_of(path: Path, *fake: str) -> ET.Element:
     return suite
 
 
+@pytest.mark.slow
 def test_a_correct_port_passes_all_junit_cases(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "seed")
     assert (suite.get("failures"), suite.get("errors"), suite.get("skipped")) == ("0", "0", "2")
@@ -81,6 +82,7 @@ def test_every_divergence_is_a_failed_junit_case(tmp_path: Path) -> None:
     assert JUnitXml.fromfile(str(tmp_path / "junit.xml")).failures == 11  # and four campaigns
 
 
+@pytest.mark.slow
 def test_skipped_cases_keep_their_reason(tmp_path: Path) -> None:
     suite = suite_of(tmp_path / "junit.xml", "seed", "seed", "skip-all")
     assert [element.get("message") for element in suite.findall("*[@classname='conform.campaigns']/skipped")] == [

@@ -79,6 +79,7 @@ def store_step_result(
     return record
 
 
+@pytest.mark.slow
 def test_every_claim_has_a_check() -> None:
     assert not [claim for claim, its in all_checks().items() if not its]
 

@@ -280,6 +280,7 @@ def test_a_mistyped_option_is_not_recorded_as_a_failure(suite: Path, tmp_path: P
     assert not (tmp_path / "kept").exists()
 
 
+@pytest.mark.slow
 def test_a_malformed_campaign_file_is_rejected_and_left_unchanged(suite: Path, tmp_path: Path) -> None:
     kept = tmp_path / "kept"
     kept.write_text('{"seed": "five"}\n')

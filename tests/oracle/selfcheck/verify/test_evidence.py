@@ -65,6 +65,7 @@ def test_hashes_are_cached_and_a_damaged_cache_is_ignored(copy, monkeypatch, dam
     assert evidence.sources_of(MATRIX) == expected
 
 
+@pytest.mark.slow
 def test_moving_a_module_invalidates_nothing(copy):
     before = evidence.sources_of(MATRIX)
     (copy / "proofs/hammer2_proofs/original/decision/examples.py").rename(
@@ -75,6 +76,7 @@ def test_moving_a_module_invalidates_nothing(copy):
     assert evidence.sources_of(MATRIX) == before
 
 
+@pytest.mark.slow
 def test_importing_a_name_from_another_module_invalidates(copy):
     before = evidence.sources_of(MATRIX)
     edit(
@@ -85,6 +87,7 @@ def test_importing_a_name_from_another_module_invalidates(copy):
     assert evidence.sources_of(MATRIX) != before
 
 
+@pytest.mark.slow
 def test_a_released_module_path_has_the_inputs_of_the_new_one():
     assert evidence.files_of(("python", "-m", "hammer2_proofs.matrix")) == evidence.files_of(MATRIX)
 
@@ -107,6 +110,7 @@ def test_the_lazy_api_is_an_input_only_of_its_users(copy, statement):
     assert api in evidence.files_of(MATRIX)
 
 
+@pytest.mark.slow
 def test_the_headers_of_a_c_file_are_inputs():
     inputs = evidence.files_of(("hammer2-cluster", "prove", "--source", "harnesses/example_cluster.c"))
     assert "example_hammer2.h" in {path.name for path in inputs}
@@ -123,6 +127,7 @@ def test_the_position_of_an_import_matters_only_among_other_statements(tmp_path)
     assert len({usual, *(digest(f"import a\n{other}") for other in others)}) == 4
 
 
+@pytest.mark.slow
 def test_steps_that_end_together_store_their_own_records(tmp_path):
     records = [evidence.Record(f"{n:03}", [], "", "", "passed", "", 0, {}) for n in range(200)]
     with ThreadPoolExecutor(8) as pool:
@@ -130,6 +135,7 @@ def test_steps_that_end_together_store_their_own_records(tmp_path):
     assert [*evidence.read(tmp_path)] == records
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("statement", "helper"),
     [

@@ -178,7 +178,7 @@ def test_the_reported_cpu_time_includes_the_storing_of_results(monkeypatch):
         return keep
 
     monkeypatch.setattr(runner, "_store", store)
-    run = runner.run_steps([whole("proof", Stage.PROOFS)])
+    run = runner.run_steps([whole("proof")])
     assert run.cpu_seconds >= run.results[0].cpu_seconds + 0.2
 
 
@@ -196,7 +196,7 @@ def test_a_step_is_not_shown_as_running_while_its_result_is_stored(monkeypatch, 
     monkeypatch.setattr(runner, "_store", store)
     monkeypatch.setattr(runner, "PROGRESS_SECONDS", 0.01)
     monkeypatch.setattr(runner.click, "echo", lambda line, **_: lines.append(line))
-    runner.run_steps([whole("proof", Stage.PROOFS)], keep=keep)
+    runner.run_steps([whole("proof")], keep=keep)
     [line] = while_storing
     assert "proof" not in line
 

@@ -58,11 +58,13 @@ def test_a_name_or_two_subjects_select_the_whole_step_once(names):
     assert contracts in FULL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("subject", SUBJECTS)
 def test_a_subject_runs_nothing_of_another(verify, subject):
     assert {step["subject"] for step in json.loads(verify("--json", subject))["steps"]} == {subject}
 
 
+@pytest.mark.slow
 def test_only_verbose_and_json_name_all_that_was_left_out(verify):
     plain = verify("original").splitlines()[-1]
     assert plain.startswith("passed with restrictions")
@@ -97,6 +99,7 @@ def test_a_claim_counts_only_the_share_that_checks_it(verify, subject, outcome):
     assert ledger.Evidence().of(ledger.Check(ledger.Means.PATHS, "locking.lock", "", "contracts")) is outcome
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("subjects", [[], ["original"]])
 def test_the_pass_of_a_sample_is_reused_only_for_the_sample(verify, subjects):
     searches = {"interleavings", "real-cluster", "late-nodes"}

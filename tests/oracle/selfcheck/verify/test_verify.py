@@ -104,6 +104,7 @@ def test_the_summary_of_a_restricted_step_has_its_counts_and_the_restriction() -
     assert "no log" in result.summary
 
 
+@pytest.mark.slow
 def test_step_results_are_stored_with_the_hash_of_their_sources(
     evidence_directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -121,6 +122,7 @@ def test_step_results_are_stored_with_the_hash_of_their_sources(
     assert not (evidence_directory / "kept").exists()
 
 
+@pytest.mark.slow
 def test_a_pass_that_cannot_be_kept_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(evidence, "was_edited", lambda *_: True)
     announced = []
@@ -163,6 +165,7 @@ def test_keep_stores_the_result_and_killed_mutants_in_the_repository() -> None:
     assert not list(evidence.read(evidence.LAST))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("steps", "expected"),
     [
@@ -199,6 +202,7 @@ def test_an_unknown_exit_status_or_a_signal_is_a_failure(ending: str) -> None:
     assert result.summary.startswith("ended with")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["SIGKILL", "SIGTERM", "SIGHUP"])
 def test_a_step_that_is_killed_from_outside_is_undecided(name: str) -> None:
     number = signal.Signals[name].value
@@ -210,6 +214,7 @@ def test_a_step_that_is_killed_from_outside_is_undecided(name: str) -> None:
     assert case.result[0].message.startswith(f"killed by {name}")
 
 
+@pytest.mark.slow
 def test_a_step_and_its_workers_end_with_the_process_that_started_them(tmp_path: Path) -> None:
     lock = tmp_path / "lock"
     mark = tmp_path / "survived"
@@ -291,6 +296,7 @@ def test_interrupt_between_steps_is_undecided(monkeypatch: pytest.MonkeyPatch) -
     assert "1 passed, 1 not run" in last(screen)
 
 
+@pytest.mark.slow
 def test_parallel_steps_are_reported_in_their_listed_order(tmp_path: Path) -> None:
     mark = repr(str(tmp_path / "mark"))
     waits = f"import pathlib, time\nwhile not pathlib.Path({mark}).exists(): time.sleep(0.01)\nprint('first')"
@@ -366,6 +372,7 @@ def test_the_json_report_lists_each_step_with_its_status_and_summary() -> None:
     assert all(step["memory"] > 2**20 for step in document["steps"])
 
 
+@pytest.mark.slow
 def test_a_report_that_cannot_be_written_is_refused_before_anything_runs(tmp_path: Path) -> None:
     command = [sys.executable, ROOT / "tools" / "verify.py", "--json", str(tmp_path / "absent" / "verify.json")]
     refused = subprocess.run(command, capture_output=True, text=True, check=False)
@@ -409,6 +416,7 @@ def test_a_step_that_samples_mutants_has_a_floor_a_fixed_size_and_the_seed_of_th
         assert options[name] == ("--seed", known.DAILY_SEED)
 
 
+@pytest.mark.slow
 def test_the_list_shows_every_step_without_running_it() -> None:
     listed = subprocess.run(
         [sys.executable, ROOT / "tools" / "verify.py", "--list"], capture_output=True, text=True, check=True
@@ -487,6 +495,7 @@ def test_the_list_has_a_line_for_each_step_which_is_wrapped_on_a_terminal(capsys
     assert max(map(len, shown.splitlines())) <= 120
 
 
+@pytest.mark.slow
 def test_the_parts_of_a_step_run_in_turn_until_one_fails():
     def in_turn(*parts):
         step = HOLDS._replace(command=evidence.joined(*(part.command for part in parts)))
@@ -501,6 +510,7 @@ def test_the_parts_of_a_step_run_in_turn_until_one_fails():
     assert failed.reproduction == REFUTED.shown
 
 
+@pytest.mark.slow
 def test_a_step_depends_on_the_inputs_of_all_its_parts():
     step = known.named("protocol-deep", ())
     inputs = [{*evidence.files_of(part.command)} for part in step.parts]
@@ -597,6 +607,7 @@ def test_the_page_draws_the_counterexamples_in_a_browser(tmp_path):
     assert re.findall("<title>(.*)</title>", shown) == ["true,0,true,true,true"]
 
 
+@pytest.mark.slow
 def test_changed_reruns_only_the_steps_that_have_not_passed_on_their_inputs(monkeypatch, tmp_path):
     always = HOLDS._replace(name="always", reusable=False)
     monkeypatch.setattr(known, "STEPS", (HOLDS, GAVE_UP))
@@ -649,6 +660,7 @@ def test_a_step_of_the_first_stage_is_announced_before_the_next_one_starts():
     assert "3 of 3 proved" in events[-1]
 
 
+@pytest.mark.slow
 def test_a_step_takes_no_core_outside_the_queue():
     program = (
         "import os; os.sched_getaffinity = lambda _: range(64); "
@@ -657,6 +669,7 @@ def test_a_step_takes_no_core_outside_the_queue():
     assert runner.run_steps([Step("step", ("python", "-c", program), 60)], 4).results[0].summary == "1"
 
 
+@pytest.mark.slow
 def test_the_summary_mentions_changed_only_if_it_would_have_saved_time(monkeypatch):
     monkeypatch.setattr(summary, "NOTABLE_SECONDS", 1e-9)
     assert ["--changed" in run(HOLDS)[1] for _ in range(2)] == [False, True]
@@ -670,6 +683,7 @@ def test_a_standard_result_leaves_the_deep_one_on_record():
     assert {record.step for record in evidence.read(evidence.KEPT)} == {"holds", "holds.deep"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("damage", [b"", b"[]", b"{}", b"\xff"])
 def test_a_damaged_record_is_named_and_replaced(damage, capsys):
     evidence.LAST.mkdir()

@@ -389,6 +389,7 @@ def line(last: int, **changes: object) -> Model[Bounds, Place]:
     return Model(**arguments)  # type: ignore[arg-type]  # the arguments of a test
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("start", range(6))
 def test_two_workers_report_the_shortest_trace(start: int) -> None:
     # States are partitioned by hash, so another start puts the nearest state on the other worker.
@@ -408,6 +409,7 @@ def test_out_of_bounds_successors_are_counted_and_checked(workers: int) -> None:
     assert expected.broken["no step leads out"] == 7
 
 
+@pytest.mark.slow
 def test_negative_field_value_is_refused() -> None:
     back: Action[Bounds, Place] = Action("GoBack", go_back_too_far)
     with pytest.raises(FieldOverflow, match=r"GoBack: at = -2 is outside 0\.\.5"):
@@ -422,6 +424,7 @@ def test_negative_field_value_is_refused() -> None:
 # ---------------------------------------------------------------- full buffers, equal tags, cached code
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
 def test_search_resumes_after_a_full_buffer(workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
     model, kernels = prepared("two_front_ends")
@@ -455,6 +458,7 @@ def packed(s: words, out: words) -> int:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("others", ["at their least", "at their most"])
 def test_machine_code_packs_like_python_and_detects_out_of_range_fields(others: str) -> None:
     layout = prepared("two_front_ends")[1].layout
@@ -562,6 +566,7 @@ def recompiles(compiled: list[str]) -> bool:
     return len(compiled) > before
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("module", [language, emitting, expressions, statements, compiler, machine])
 def test_compiler_change_invalidates_the_cache(
     module: ModuleType, compiled: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch

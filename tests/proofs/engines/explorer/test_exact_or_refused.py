@@ -113,9 +113,8 @@ def test_search_computes_what_python_computes(body: str, total: int) -> None:
     assert compiled_total(model) == python_total(model) == total
 
 
-@pytest.mark.parametrize(
-    ("body", "total", "why"), [*REFUSED, *(pytest.param(*case, marks=pytest.mark.slow) for case in STOPPED)]
-)
+@pytest.mark.slow
+@pytest.mark.parametrize(("body", "total", "why"), [*REFUSED, *STOPPED])
 def test_search_refuses_what_it_would_compute_wrongly(body: str, total: object, why: str) -> None:
     model = computing(body)
     assert python_total(model) == total

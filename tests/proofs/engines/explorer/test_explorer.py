@@ -412,6 +412,7 @@ def test_invalid_model_bound_or_switch_has_a_clear_error() -> None:
             build(name, given, frozenset(switches))
 
 
+@pytest.mark.slow
 def test_command_prints_json_and_exit_status_reflects_the_result(tmp_path: Path) -> None:
     small = ["calibration", "--masters", "2", "--slaves", "1", "--tids", "1"]
     held = CliRunner().invoke(explore, [*small, "--json"])
@@ -534,6 +535,7 @@ def test_liveness_violation_is_drawn_and_exported(tmp_path: Path) -> None:
     assert len(json.loads(itf.read_text())["states"]) > 1
 
 
+@pytest.mark.slow
 def test_keep_going_finds_more_violated_invariants() -> None:
     options = ["--writes", "2", "--elections", "2", "--faults", "15", "--semantics", "seed", "--symmetry"]
     first, all_ = (
@@ -544,6 +546,7 @@ def test_keep_going_finds_more_violated_invariants() -> None:
     assert {violation["invariant"] for violation in first} < {violation["invariant"] for violation in all_}
 
 
+@pytest.mark.slow
 def test_every_model_prints_the_same_object_and_writes_its_counterexample(tmp_path: Path) -> None:
     objects = []
     for number, arguments in enumerate((("calibration", "--bug"), ("protocol", "--without", "flush-before-ack"))):
@@ -561,6 +564,7 @@ def test_every_model_prints_the_same_object_and_writes_its_counterexample(tmp_pa
     assert {"model", "states", "transitions", "depth", "hash", "complete", "violations", "witnesses"} <= objects[0][0]
 
 
+@pytest.mark.slow
 def test_out_of_memory_reports_the_covered_depth() -> None:
     stopped = CliRunner().invoke(explore, ["calibration", "--memory", "1"])
     assert stopped.exit_code == 3

@@ -124,6 +124,7 @@ def square(_failed: ints, x: int) -> int:
         assert (made.square(failed, number), failed[0]) == (result, noted)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("instructions", sorted({False, language.MOVES_BITS}))
 @pytest.mark.parametrize("mask", [0, 1, 1 << 63, 0x003F_003F_0001_0003, 2**64 - 1])
 def test_bits_in_a_mask_are_gathered_and_spread(mask: int, instructions: bool, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -67,6 +67,7 @@ def test_reported_cycle_is_closed_fair_and_avoids_the_goal(rule: str) -> None:
     assert all(not found.model.goal(found.model.setup, step.state) for step in stuck.cycle.steps if found.model.goal)
 
 
+@pytest.mark.slow
 def test_cycle_is_drawn_and_exported(tmp_path: Path) -> None:
     itf = tmp_path / "starved.itf.json"
     starved = CliRunner().invoke(explore, [*STARVED, "--without", "exclusive_pass", "--itf", str(itf)])

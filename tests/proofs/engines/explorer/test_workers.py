@@ -95,6 +95,7 @@ def fail_once(monkeypatch, error, *, on_main_thread):
     monkeypatch.setattr(pool.Expander, "expand", failing)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 3])
 def test_ctrl_c_keeps_every_state_within_the_reported_depth(monkeypatch, workers):
     before = set(threading.enumerate())
@@ -109,6 +110,7 @@ def test_ctrl_c_keeps_every_state_within_the_reported_depth(monkeypatch, workers
     assert reached.items() <= results(found)["witnesses"].items()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("on_main_thread", [False, True])
 def test_search_in_which_a_worker_dies_has_no_result(monkeypatch, on_main_thread):
     before = set(threading.enumerate())

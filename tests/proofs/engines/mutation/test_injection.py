@@ -80,6 +80,7 @@ def test_the_lists_are_found():
     assert {"claim_mutants.toml", "injected_bugs.toml", "step_bugs.toml"} <= {file.name for file in LISTS}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("file", LISTS, ids=lambda file: file.name)
 def test_every_listed_bug_applies(file, subtests, monkeypatch):
     monkeypatch.syspath_prepend(ROOT / "examples" / "repaired")  # the rewrites of the plain port name its modules

@@ -34,6 +34,7 @@ def test_timeouts_and_crashes_have_their_own_counts():
     assert (score.status(3), score.status(4)) == (1, 3)
 
 
+@pytest.mark.slow
 def test_a_looping_mutant_of_the_vote_times_out(monkeypatch):
     monkeypatch.setattr(vote, "CPU_SECONDS", 0.1)
     monkeypatch.setattr(vote, "_expected", lambda *_: [(None, ())])
@@ -64,6 +65,7 @@ def killed_at_one(number):
     return number
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("processes", [1, 2])
 def test_a_killed_worker_loses_only_its_own_result(processes):
     assert list(in_workers(killed_at_one, range(4), processes, lambda _: "lost")) == [0, "lost", 2, 3]

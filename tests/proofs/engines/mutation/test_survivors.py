@@ -59,6 +59,7 @@ def test_survivor_is_recognized_after_its_comments_change(tmp_path, monkeypatch)
     assert list(made_again(places)) == places != []
 
 
+@pytest.mark.slow
 def test_survivors_are_stored_only_with_the_keep_flag(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def judge(mutant: Mutant, *_: object, measured: Path | None = None) -> MutantResult:
         if measured is not None:
@@ -74,6 +75,7 @@ def test_survivors_are_stored_only_with_the_keep_flag(tmp_path: Path, monkeypatc
     assert {mutant.line % 2 for mutant in made_again([*load_survivors(tmp_path / "kept")]).values()} == {1}
 
 
+@pytest.mark.slow
 def test_survivor_is_killed_on_rerun_or_reported_gone_if_its_source_changed(
     file: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -115,6 +117,7 @@ def test_every_phase_of_the_hunt_reports_progress(monkeypatch: pytest.MonkeyPatc
         signs.clear()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("what", "reason", "status", "verdict"),
     [("", "", 1, "open"), ("", "a reason", 0, "explained"), ("it breaks", "a reason", 1, "refuted")],

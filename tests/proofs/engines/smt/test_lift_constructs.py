@@ -729,6 +729,7 @@ def test_lifted_construct_matches_cpython(name: str) -> None:
     assert bool(lifter.demanded) >= bool(raised)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_concrete_arguments_lift_to_a_concrete_result(name: str) -> None:
     function, inputs = CASES[name]

@@ -125,6 +125,7 @@ def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
         assert not concrete_truth(undefined, evaluate)
 
 
+@pytest.mark.slow
 def test_points_cover_all_outcomes_and_all_extreme_tids() -> None:
     points = [point for n in range(MAXCLUSTER + 1) for point in configurations(n)]
     assert len(set(points)) >= 5_000

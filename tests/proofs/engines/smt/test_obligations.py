@@ -155,6 +155,7 @@ def test_the_options_for_z3_reach_z3_and_replace_no_other_solver(solver: Solver,
     assert discharge(obligation, solver).status is status
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("solver", SOLVERS)
 def test_a_timeout_below_a_millisecond_is_still_a_limit(solver: Solver) -> None:
     assert discharge(Obligation("named", (), hard_obligation().goal), solver, 0.0001).status is Status.UNDECIDED

@@ -369,6 +369,7 @@ def in_order(numbers: Sequence[int], fixed: Sequence[int], images: Sequence[int]
     return image
 
 
+@pytest.mark.slow
 @EVERY_DECISION
 @given(configurations(), st.lists(st.integers(1, 2**60), min_size=8, max_size=8), st.sampled_from([SEED, REPAIRED]))
 def test_verdict_depends_only_on_the_order_of_tids(

@@ -60,6 +60,7 @@ def test_cvc5_also_proves_the_quorum_function(semantics: Semantics) -> None:
     assert not_proved(by_induction(of("quorum", semantics)), "cvc5") == {}
 
 
+@pytest.mark.slow
 @both
 @pytest.mark.parametrize("length", [0, 1, 3])
 def test_quantified_specification_equals_the_declarative_one(semantics: Semantics, length: int) -> None:
@@ -207,6 +208,7 @@ def test_loop_needs_an_invariant() -> None:
 # Bugs in the specification.
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("semantics", "name", "wrong"),
     [
@@ -224,6 +226,7 @@ def test_wrong_specification_is_refuted(
     assert Status.REFUTED in failed.values()
 
 
+@pytest.mark.slow
 def test_ambiguous_specification_is_refuted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(specification, "last", lambda bound, kind, i: slots.at(bound, i, kind))
     assert set(not_proved(no_choice_is_left(SEED))) >= {"one focus of the verdict"}

@@ -37,6 +37,7 @@ def test_without_the_repair_z3_finds_two_masters_with_disjoint_quorums(index):
     assert len(example.first.slots) == 2 > example.first.pfs_nmasters
 
 
+@pytest.mark.slow
 @given(configurations())
 def test_specification_implementation_and_naive_reference_agree(configuration):
     assert decide(configuration, REPAIRED_2) == naive.decide(*configuration, REPAIRED_2)

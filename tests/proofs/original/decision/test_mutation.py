@@ -197,6 +197,7 @@ def test_mutant_that_calls_with_another_argument_is_not_proved_equivalent(mutati
     assert not [mutant.description for mutant in wrong if proved(mutant)]
 
 
+@pytest.mark.slow
 def test_lemmas_of_the_proofs_are_proved() -> None:
     assert mutant_proof.unproved_lemmas() == ()
 
@@ -255,6 +256,7 @@ def test_hypothesis_of_each_property_is_satisfiable(wanted: AnyProperty, calls: 
         assert any(given for given, _ in evaluations(wanted, semantics, calls))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wanted", PROPERTIES, ids=lambda p: p.name)
 def test_negated_property_is_refuted_when_repaired(wanted: AnyProperty, calls: Bank) -> None:
     negated = with_conclusion(wanted, lambda *case: not wanted.holds(*case))

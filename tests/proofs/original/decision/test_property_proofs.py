@@ -214,6 +214,7 @@ def test_solver_timeout_makes_the_matrix_undecided(monkeypatch: pytest.MonkeyPat
     assert "with at least honest_access: is undecided" in result.stderr
 
 
+@pytest.mark.slow
 def test_supersets_of_sufficient_repairs_are_never_refuted() -> None:
     for row in stored_matrix.load()["rows"]:
         refuted = matrix.refuted_choices(NAMED[row["property"]], stored_matrix.examples_of(row))
@@ -254,12 +255,14 @@ def test_without_one_of_these_properties_two_verdicts_are_possible(left_out: str
     assert len([line for line in refuted[0].detail.splitlines() if ": " in line]) == 2
 
 
+@pytest.mark.slow
 def test_all_properties_together_determine_the_verdict() -> None:
     assert {discharge(obligation).status for obligation in itertools.islice(completeness.obligations(), 4)} == {
         Status.PROVED
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pfs", [True, False])
 def test_completeness_covers_clusters_with_and_without_a_pfs(pfs: bool) -> None:
     [*_, two_slots] = itertools.islice(completeness.obligations(), 3)
@@ -294,6 +297,7 @@ def the_first_of_three(first: Configuration, _: Verdict, __: Configuration, ___:
     return Configuration(first.slots, first.pfs_nmasters, first.prior, first.flags if len(first.slots) == 3 else 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "odd",
     [

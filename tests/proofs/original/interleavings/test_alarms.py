@@ -30,6 +30,7 @@ def a_node_ahead_is_in_sync(monkeypatch):
     monkeypatch.delattr(SteppedEngine, "is_in_sync")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shape", SMALLEST)
 @pytest.mark.parametrize("depth", [0, pytest.param(2, marks=pytest.mark.long)])
 def test_the_short_sequences_raise_no_alarm(shape, depth):

@@ -60,6 +60,7 @@ def test_the_step_finds_a_wrong_vote_without_contracts(bug, monkeypatch):
     assert "the_focus_is_at_the_quorums_tid is violated" in result.output
 
 
+@pytest.mark.slow
 def test_the_last_line_of_a_failure_reproduces_it():
     with injected(HALF_IS_A_QUORUM, with_contracts=True):
         first = CliRunner().invoke(main)

@@ -29,6 +29,7 @@ def first_failure(semantics, step, world, most_bad):
     return next(search(Bounds(1, most_bad, (step,), (world,)).cases(), semantics, most_bad, Coverage()), None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("repair", "step", "world", "faults", "rule"),
     [
@@ -37,7 +38,7 @@ def first_failure(semantics, step, world, most_bad):
         ("marked_nodes", "edit", TWO_SOFT, 1, READS_THE_LAST_WRITE),
         ("kept_unreadable", "find", SOFT, 1, READS_THE_LAST_WRITE),
         ("no_soft_fallback", "create", SOFT, 1, READS_THE_LAST_WRITE),
-        pytest.param("rejoined_scans", "scan", THREE, 2, SCAN_IS_SERVED, marks=pytest.mark.slow),
+        ("rejoined_scans", "scan", THREE, 2, SCAN_IS_SERVED),
     ],
 )
 def test_each_repair_is_needed_within_the_bounds_of_the_standard_step(repair, step, world, faults, rule):
@@ -47,6 +48,7 @@ def test_each_repair_is_needed_within_the_bounds_of_the_standard_step(repair, st
     assert first_failure(REPAIRED_3, step, world, faults) is None
 
 
+@pytest.mark.slow
 def test_a_refused_write_leaves_an_unfilled_block_that_only_the_marks_keep_from_a_reader():
     assert f"byte {UNFILLED}" in first_failure(REPAIRED_2, "edit", SLAVE, 2).message
     assert first_failure(REPAIRED_3, "edit", SLAVE, 2) is None

@@ -47,6 +47,7 @@ def test_the_real_operation_breaks_the_property_in_the_counterexample(name):
     assert "raises" not in run.removeprefix(prop.sentence)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "bug"), first_in_ci(*BUGS.items()), ids=[*BUGS])
 def test_the_abstraction_proves_no_false_property(name, bug):
     with bug.injected():
@@ -71,6 +72,7 @@ def test_z3_refutes_a_bug_that_needs_the_inputs_of_real_calls(name):
 VOTE = "agreeing(roster, voters, answers, set())"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("function", "old", "new", "cause"),
     [
@@ -89,6 +91,7 @@ def test_code_that_the_abstraction_does_not_cover_is_undecided(function, old, ne
     assert cause in result.detail
 
 
+@pytest.mark.slow
 def test_an_exception_of_a_decision_is_refuted():
     with injected(Edit(f"{VOTES}:winners", "focus is not None", "True")):
         result = discharge(named("lookup, next: a_result_has_a_focus_and_its_access"), timeout=2)
@@ -96,6 +99,7 @@ def test_an_exception_of_a_decision_is_refuted():
     assert "the real operation raises TypeError" in result.detail
 
 
+@pytest.mark.slow
 def test_a_fact_that_allows_no_result_fails_its_lemma_and_proves_nothing():
     with injected(Edit(f"{FACTS}:the_focus_is_the_best_candidate", "verdict.error == focus.error", "False")):
         assert discharge(named("lemma: choose_finds_the_best, 1 member")).status is Status.REFUTED
@@ -125,6 +129,7 @@ def test_a_failing_lemma_names_a_property_that_rests_on_it(monkeypatch):
         assert discharge(named("lock: the_focus_is_the_best_member")).status is not Status.PROVED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("switch", VERSION_3_REPAIRS)
 def test_a_decision_that_depends_on_a_new_switch_is_refuted(switch):
     with injected(Edit(f"{VOTES}:trusted", "slot.error == 0", f"(slot.error == 0 or semantics.{switch})")):

@@ -25,6 +25,7 @@ from hammer2_spec.original.votes.situation import Call, End
 BUGS = read_bugs(Path(__file__).with_name("large_bugs.toml"))
 
 
+@pytest.mark.slow
 def test_each_call_is_served_and_refused_in_large_clusters():
     large = [s for s in islice(situations(DEFAULT_SEED), step.RUNS) if len(s.nodes) >= 5]
     ends = Counter((s.call, replay(s).end) for s in large)
@@ -90,6 +91,7 @@ def test_giving_up_is_undecided(monkeypatch):
     assert "undecided: lock: hard" in result.stdout
 
 
+@pytest.mark.slow
 def test_a_mutant_of_the_decisions_is_killed_and_removed_again():
     mutant = next(each for each in mutate(votes).mutants if each.function == "write_error")
     assert result_of(mutant).outcome is Outcome.KILLED
@@ -107,6 +109,7 @@ def test_an_exception_in_an_outline_is_reported_with_its_run(monkeypatch):
     assert "its outline raises TypeError('no such slot')" in failure.run
 
 
+@pytest.mark.slow
 def test_a_mutant_on_which_the_checker_crashes_is_not_killed(monkeypatch):
     monkeypatch.setattr(comparison, "broken_rule", fail)
     result = result_of(mutate(votes).mutants[0])

@@ -25,6 +25,7 @@ NOT_NEEDED = {
 }
 
 
+@pytest.mark.slow
 def test_every_stored_counterexample_violates_its_invariant_in_the_last_step() -> None:
     assert list(all_problems(ROWS)) == []
 
@@ -105,6 +106,7 @@ def test_differences_from_the_stored_results_are_reported() -> None:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("states", "status"), [(0, 0), (1, 1)])
 def test_again_flag_fails_on_a_different_result(monkeypatch: pytest.MonkeyPatch, states: int, status: int) -> None:
     explored = [row | {"states": row["states"] + states} if row["standing"] == HOLDS else row for row in ROWS]

@@ -102,6 +102,7 @@ def test_soft_master_invariant_depends_on_the_follow_guard(step: Callable[..., S
     assert ("written=True" in result.detail) == (status is Status.REFUTED)
 
 
+@pytest.mark.slow
 def test_obligation_names_are_unique() -> None:
     def nothing(_: str) -> bool:
         return False

@@ -16,6 +16,7 @@ def test_the_compiled_search_agrees_with_plain_python():
     assert (compiled.states, compiled.transitions, compiled.broken) == (plain.states, plain.transitions, {})
 
 
+@pytest.mark.slow
 def test_nodes_and_clients_take_every_rule_from_the_specification(monkeypatch):
     rules = {
         name: function

@@ -194,6 +194,7 @@ def test_symmetry_reduction_keeps_one_state_per_node_permutation(
     assert (together.depth, together.broken, together.reached) == (apart.depth, apart.broken, apart.reached)
 
 
+@pytest.mark.slow
 def test_soft_master_does_not_affect_the_protocol() -> None:
     bounds = setup(masters=2, views=(0b11,), writes=1, elections=1, faults=1, losses=0)
     plain, beside = reachable(protocol(bounds)), reachable(protocol(bounds, soft_masters=1))
@@ -388,6 +389,7 @@ def test_two_sessions_can_both_write_only_without_fixed_majority() -> None:
         assert (found.reached["two sessions may write"] is None) == (steps is None)
 
 
+@pytest.mark.slow
 def test_io_errors_alone_reach_every_expected_action_and_witness() -> None:
     model = build("protocol", {"losses": 0, "faults": UNLIMITED}, frozenset({"faithful-clients", "steady-nodes"}))
     found = search(model, symmetry=True)

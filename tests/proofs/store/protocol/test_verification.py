@@ -60,6 +60,7 @@ def test_unreached_witness_or_action_fails_unless_listed(
     assert "occurs unexpectedly: no quorum is connected" in result.stdout
 
 
+@pytest.mark.slow
 def test_liveness_violation_fails(monkeypatch: pytest.MonkeyPatch) -> None:
     starved = replace(
         progress("starved", (3, 0, 1), 1, "endless"),

@@ -183,6 +183,7 @@ def test_fault_and_election_counts_saturate() -> None:
     assert world.judge.state.faults == world.judge.state.elections == MAX_COUNTED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("message", CORRUPTIONS)
 def test_corrupted_world_raises_the_expected_violation(message: str) -> None:
     assert message in violation_of(message)[0]

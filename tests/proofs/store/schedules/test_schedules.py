@@ -56,6 +56,7 @@ def test_block_copy_bug_needs_a_replaced_file() -> None:
         assert search(replace(plant.scenario, programs=(("write",),))).counterexample is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("changes", [{"told_apart": 0}, {"programs": (("replace",),)}])
 def test_every_kind_of_write_is_checked_alike(changes: dict[str, Any]) -> None:
     plant = PLANTS["early-acknowledgement"]
@@ -80,6 +81,7 @@ def test_shrinking_drops_irrelevant_steps() -> None:
         assert len(shortened(plant.scenario, found).moves) < len(found.moves)
 
 
+@pytest.mark.slow
 def test_shrunk_counterexample_is_locally_minimal() -> None:
     plant = PLANTS["failed-flush-counts"]
     with plant.apply():
@@ -195,12 +197,14 @@ REGRESSIONS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", REGRESSIONS)
 def test_schedule_of_a_fixed_bug_violates_nothing(name: str) -> None:
     scenario, steps = REGRESSIONS[name]
     assert run(scenario, [Move.read(step) for step in steps.split()]) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scenario", soundness.SMALL[:3], ids=lambda scenario: scenario.name)
 def test_pruned_and_unpruned_searches_reach_the_same_states(scenario: Scenario) -> None:
     comparison = soundness.compare(scenario)
@@ -236,6 +240,7 @@ def test_following_that_loses_moves_is_detected(monkeypatch: pytest.MonkeyPatch)
     assert not soundness.following_agrees(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("was_enabled", [True, False])
 def test_search_restores_the_garbage_collector(was_enabled: bool) -> None:
     (gc.enable if was_enabled else gc.disable)()
@@ -339,6 +344,7 @@ def test_skipping_faults_without_effect_loses_no_state(monkeypatch: pytest.Monke
     assert found.schedules < every.schedules
 
 
+@pytest.mark.slow
 def test_every_call_finds_a_bug_in_a_later_device_call() -> None:
     plant = PLANTS["half-a-flush-counts"]
     with plant.apply():
@@ -348,6 +354,7 @@ def test_every_call_finds_a_bug_in_a_later_device_call() -> None:
         assert run(plant.scenario, [Move.read(str(move)) for move in found.moves]) == found
 
 
+@pytest.mark.slow
 def test_step_with_too_many_device_calls_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("hammer2_proofs.store.schedules.world.MAX_CALLS", 2)
     found = search(EVERY["every-call-fails"]).counterexample
@@ -355,6 +362,7 @@ def test_step_with_too_many_device_calls_is_reported(monkeypatch: pytest.MonkeyP
     assert found.what == "a step makes more device calls than MAX_CALLS"
 
 
+@pytest.mark.slow
 def test_parallel_and_sequential_searches_agree() -> None:
     some = soundness.SMALL[:3]
     one, other = list(search_all(some, seconds=60)), list(search_all(some, seconds=60, jobs=2))
@@ -371,6 +379,7 @@ def test_endless_run_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     assert run(PLANTS["early-acknowledgement"].scenario, found.moves) == found
 
 
+@pytest.mark.slow
 def test_endless_run_is_reported_without_its_repeated_step() -> None:
     """Without restamping, no node ever has the version that the resync worker waits for."""
     scenario = Scenario("", (("write", "write"),), faults=1, watched=True, delays=0, without="restamp")
@@ -383,6 +392,7 @@ def test_endless_run_is_reported_without_its_repeated_step() -> None:
     assert run(scenario, moves) == Counterexample(moves, "an endless run")
 
 
+@pytest.mark.slow
 def test_fingerprint_without_coroutine_values_is_detected() -> None:
     assert not soundness.compare(soundness.SMALL[0], soundness.PLANTED["what coroutines hold"]).agree
 

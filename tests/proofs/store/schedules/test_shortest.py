@@ -31,6 +31,7 @@ def with_every_end_wrong(scenario: Scenario, monkeypatch: pytest.MonkeyPatch) ->
     return shortened(scenario, first), min(lengths)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("delays", [None, 0])
 def test_shortest_finds_a_run_with_other_steps(delays: int | None, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = replace(CANCELLED, delays=delays)
@@ -57,6 +58,7 @@ def test_shortest_finds_a_run_in_another_order(order: str, monkeypatch: pytest.M
     assert [*shortest(scenario, first, 100).found.moves] == wrong
 
 
+@pytest.mark.slow
 def test_lower_bound_holds_when_the_run_limit_is_reached(monkeypatch: pytest.MonkeyPatch) -> None:
     first, fewest = with_every_end_wrong(CANCELLED, monkeypatch)
     tries = [shortest(CANCELLED, first, runs) for runs in range(12)]
@@ -64,11 +66,13 @@ def test_lower_bound_holds_when_the_run_limit_is_reached(monkeypatch: pytest.Mon
     assert all(best.at_least <= fewest <= len(best.found.moves) for best in tries)
 
 
+@pytest.mark.slow
 def test_command_reports_whether_the_counterexample_is_shortest() -> None:
     assert "in fewer than 3 steps\n" in CliRunner().invoke(main, PLANTED).output
     assert "in fewer than 1 step; this one has 3" in CliRunner().invoke(main, [*PLANTED, "--shorter", "0"]).output
 
 
+@pytest.mark.slow
 def test_ctrl_c_during_minimization_keeps_the_counterexample(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(*_: object) -> None:
         raise KeyboardInterrupt

@@ -88,6 +88,7 @@ def test_exploration_without_problems_exits_with_0(monkeypatch: pytest.MonkeyPat
     assert not [line for line in lines if line.startswith("wrong: ")]
 
 
+@pytest.mark.slow
 def test_deep_scenario_that_runs_out_of_time_counts_as_incomplete(monkeypatch: pytest.MonkeyPatch) -> None:
     _, lines = explored(monkeypatch, {"__main__.DEEP": DEEP[:1]}, "--deep", "--seconds", "0.01")
     assert "1 incomplete (1 stopped at their time limit)" in lines[-1]
@@ -102,6 +103,7 @@ def test_each_problem_is_reported_and_exits_with_1(monkeypatch: pytest.MonkeyPat
     assert wrong.startswith(f"wrong: {what}")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "changed", "why"),
     [
@@ -121,6 +123,7 @@ def test_skipped_model_comparison_is_undecided(
     assert (status, "1 not compared with the protocol model" in lines[-1]) == (3, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("standard", "deep", "status"), [((SMALL,), (), 3), ((), (SMALL,), 0)])
 def test_only_deep_scenarios_may_time_out(
     monkeypatch: pytest.MonkeyPatch, standard: tuple[Scenario, ...], deep: tuple[Scenario, ...], status: int
@@ -145,6 +148,7 @@ def test_undecided_ablation_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> Non
         assert ablation_status(monkeypatch, defaultdict(lambda: "found", {undecided: "undecided"}).__getitem__) == 1
 
 
+@pytest.mark.slow
 def test_guided_runs_continue_while_an_ablation_is_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ablation, "SCENARIOS", ())
     monkeypatch.setattr(ablation, "MAX_GUIDED_RUNS", 6)
@@ -152,6 +156,7 @@ def test_guided_runs_continue_while_an_ablation_is_undecided(monkeypatch: pytest
     assert [(result.verdict, result.schedules) for result in results] == [("idle", 1), ("undecided", 6)]
 
 
+@pytest.mark.slow
 def test_a_known_schedule_is_replayed_before_any_search():
     result = bite("refuse_lower_epochs", 0)
     assert (result.verdict, result.schedules, result.scenario) == ("found", 1, "a-pass-of-an-old-session")

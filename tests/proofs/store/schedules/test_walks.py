@@ -28,6 +28,7 @@ def test_random_walk_finds_no_violation(scenario: Scenario, turns: list[Turn]) -
         pytest.fail(f"after {len(wrong.moves)} steps: {wrong.what}\ndrawn by: {command(scenario, wrong.moves)}")
 
 
+@pytest.mark.slow
 def test_walk_finds_an_injected_bug_and_its_steps_replay() -> None:
     plant = PLANTS["early-acknowledgement"]
     with plant.apply():

@@ -18,12 +18,14 @@ def counts_of(layout, *steps):
     return counts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("point", ACTIVITIES["commit"])
 def test_a_put_succeeds_whichever_phase_fails_on_one_node(point):
     counts = counts_of("network", ("aim", (0, "commit", point, "error")), PUT, ("idle", (0.5,)))
     assert counts[f"a fault in a commit, at: {point}"] == counts["strict changes"] == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("point", ["block", "sync of the second header"])
 def test_a_lagging_master_takes_the_place_of_one_that_fails_in_a_commit(point):
     lag = ("only_without", (2,)), PUT, ("only_without", (None,))
@@ -46,6 +48,7 @@ def test_a_read_waits_for_nodes_that_sync_for_another_client():
     assert counts_of("network", PUT, *SLOW_DISKS, put, ("look", (1, "get", "", "aa")))["strict reads"] == 1
 
 
+@pytest.mark.slow
 def test_a_store_that_gives_syncs_too_little_time_is_caught(monkeypatch):
     monkeypatch.setattr("hammer2_cluster.store.api.storage.directory._limit", lambda *_: 10)
     failure = str(Program((3, 0, 0), (PUT, *SLOW_DISKS, PUT)).failure())

@@ -33,6 +33,7 @@ def without_the_last_sync():
     return injected("no sync before the acknowledgement")
 
 
+@pytest.mark.slow
 def test_every_rule_is_drawn_with_all_its_arguments():
     rules = {name for name in dir(System) if not name.startswith("_")} - {"finish", "close"}
     assert rules == {*RULES} == {rule for seed in range(900) for rule, _ in drawn(seed).steps}
@@ -45,6 +46,7 @@ def test_every_situation_is_a_rule_of_the_machine():
     assert rules == {situation.__name__ for situation in scenarios.ANYWHERE + scenarios.ON_A_NETWORK}
 
 
+@pytest.mark.slow
 def test_failure_carries_a_program_that_reproduces_it():
     limits = settings(
         phases=[Phase.generate],
@@ -96,12 +98,14 @@ def test_the_search_for_an_injected_bug_shows_a_failure_that_no_program_repeats(
     assert re.search(r"seed 7 .*only this once", capsys.readouterr().err, re.DOTALL)
 
 
+@pytest.mark.slow
 def test_exhaustive_search_reports_a_failure():
     with without_the_last_sync():
         result = CliRunner().invoke(command.main)
     assert (result.exit_code, result.output.startswith("Reproduce with:")) == (1, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("lost", "status"), [(1, 0), (len(SIMULATED) // 2, 1)])
 def test_a_few_stored_programs_may_lose_their_bug_without_a_search(monkeypatch, lost, status):
     monkeypatch.setattr(command, "is_still_exposed", lambda bug, _: bug not in [*SIMULATED][:lost])
@@ -116,6 +120,7 @@ def test_a_livelock_is_a_failure_that_the_store_cannot_catch(monkeypatch):
             system.change("put", "aa")
 
 
+@pytest.mark.slow
 def test_a_killed_thread_does_not_warn_of_a_coroutine_that_it_has_not_started(recwarn):
     threads = scheduler.Scheduler(Random(0))
     owner = host.Host()
@@ -140,6 +145,7 @@ def test_the_failure_of_a_checker_is_not_taken_for_that_of_a_disk():
             system.change("put", "aa")
 
 
+@pytest.mark.slow
 def test_an_excuse_expires_and_is_counted():
     def strict_and_all(*steps):
         counts = Counter()
@@ -202,6 +208,7 @@ def test_a_seed_reproduces_a_run_to_the_byte(seed):
     assert outcome() == outcome()
 
 
+@pytest.mark.slow
 def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_host():
     direct = re.compile(r"\btime\.\w+\(|threading\.(Thread|R?Lock|Condition|Event)\(|urandom|uuid4")
     package = ROOT / "impl" / "hammer2_cluster"
@@ -222,6 +229,7 @@ def test_every_injected_bug_has_a_stored_program():
     assert sorted(stored()) == sorted(SIMULATED)
 
 
+@pytest.mark.slow
 def test_a_new_mount_does_not_wait_for_a_hung_image():
     with closing(System(3, 0, 2, "local")) as system:
         system.change("put", "aa")

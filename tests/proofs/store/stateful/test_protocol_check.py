@@ -32,6 +32,7 @@ BUGS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("edit", "steps", "refusal"), BUGS.values(), ids=BUGS)
 def test_injected_bug_takes_a_step_that_the_page_refuses(edit, steps, refusal):
     program = Program((3, 0, 0), steps)
@@ -40,6 +41,7 @@ def test_injected_bug_takes_a_step_that_the_page_refuses(edit, steps, refusal):
         assert refusal in str(program.failure())
 
 
+@pytest.mark.slow
 def test_read_of_an_unsettled_generation_is_refused():
     """Without node 2, the power fails among the headers of a put. Node 1 cannot be written during the next read."""
     get = ("fail", (1, "full")), ("command", (0, "get"))

@@ -134,6 +134,7 @@ def test_axioms_have_a_model_with_true_majorities():
     assert callable(find_model([SMALL(axiom) for axiom in logic.axioms()]))
 
 
+@pytest.mark.slow
 def test_ablation_that_breaks_nothing_fails_the_step(monkeypatch):
     monkeypatch.setattr(ablations, "variants", lambda: [(page.flush, Bug("flush is as it was", ()))])
     result = CliRunner().invoke(step.main, ["ablations"])

@@ -37,6 +37,7 @@ def test_every_ablation_belongs_to_a_part_and_every_rule_has_one():
     assert {bug.check for bug in ablations.BUGS.values()} == step.PARTS.keys() - {"link", "ablations"}
 
 
+@pytest.mark.slow
 def test_slave_that_counts_as_a_holder_is_refuted_by_a_run():
     with without("a slave counts as a holder"):
         output = refutation("snapshots")
@@ -80,12 +81,14 @@ def test_store_that_miscounts_the_holders_is_refuted(owner, name, wrong, monkeyp
     assert "do without a copy, and in the model" in next(filter(None, conformance.drops()))
 
 
+@pytest.mark.slow
 def test_store_that_undoes_a_counted_flush_is_refuted():
     place = "hammer2_cluster.store.tree.volume_header:Generations.current"
     with injected(Edit(place, "tid > latest_tid", "tid >= latest_tid")):
         assert "the store votes with generation" in next(filter(None, conformance.mounts()))
 
 
+@pytest.mark.slow
 def test_rule_that_gives_up_a_majority_is_refuted():
     with without("a slave stands in for a master"):
         assert "refuted: participation: a majority remains" in refutation("participation")

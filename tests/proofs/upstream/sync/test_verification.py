@@ -54,6 +54,7 @@ def test_the_explored_orders_are_real_and_cover_random_schedules(repairs):
             assert visible(synchronize(case._replace(turns=(*turns, (1,) * 4)), repairs)) in explored
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("entry", sync.KIND.entries(), ids=lambda entry: entry.number)
 def test_a_finding_is_reproduced_and_its_recording_shows_it(entry):
     finding = FINDINGS[entry.number]
@@ -74,6 +75,7 @@ def test_the_advice_and_the_property_table_hold_on_recorded_cases():
     assert [problem for case in cases for problem in problems_with(case)] == []
 
 
+@pytest.mark.slow
 def test_no_recommended_step_harms_the_run_of_a_finding():
     assert [problem for record in stored().values() for problem in problems_with(record.case())] == []
 
@@ -117,6 +119,7 @@ def shown(number, *options):
     return CliRunner().invoke(main, ["findings", number, *options]).stdout
 
 
+@pytest.mark.slow
 def test_the_findings_say_what_a_maintainer_needs():
     assert "pass the tid 0" in " ".join(shown("S02").split())
     assert "Writes must be held off" in " ".join(shown("S03").split())
@@ -139,6 +142,7 @@ def test_the_properties_that_upstream_keeps_can_fail():
     assert not properties.a_signal_ends_the_pass(good._replace(case=good.case._replace(events=(Event("stop", 0),))))
 
 
+@pytest.mark.slow
 def test_the_pages_are_up_to_date():
     import sync_findings
 

@@ -64,6 +64,7 @@ def test_every_finding_is_either_reached_or_not():
     assert sorted([*REACHED, *NOT_REACHED]) == [*FINDINGS]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", REACHED)
 def test_a_finding_reports_each_of_its_computed_effects(number):
     text = " ".join(CliRunner().invoke(main, ["findings", number]).stdout.split())

@@ -260,6 +260,7 @@ def test_the_page_gives_collect(repairs):
         assert tuple(Operation(run, repairs).answers()) == answer(run, repairs), run
 
 
+@pytest.mark.slow
 @both_versions
 def test_no_row_of_check_can_be_left_out(repairs):
     rows = CHECK_ROWS[repairs]

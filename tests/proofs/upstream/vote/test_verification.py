@@ -40,6 +40,7 @@ def test_every_property_can_fail(decision):
     assert found == set(PROPERTIES[decision])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("decision", "read"), [("check", parse_call), ("collect", parse_run)])
 def test_notation_round_trips(decision, read):
     for case in cases(decision, 1, 200, 1):
@@ -67,6 +68,7 @@ def test_merging_states_loses_no_history(repairs):
         assert len(merged) < len(full)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("masters", "loses"), [(1, False), (2, True), (3, False), (4, True)])
 def test_healthy_masters_lose_entries_if_their_number_is_even(masters, loses):
     bounds = Bounds((MASTER,) * masters, masters, (1,), 0)

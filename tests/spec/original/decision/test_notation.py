@@ -56,6 +56,7 @@ def test_invalid_slot_error_names_the_field_and_word(word: str, message: str) ->
     assert message in str(refused.value)
 
 
+@pytest.mark.slow
 @given(configurations())
 def test_configuration_round_trips_through_arguments(configuration: Configuration) -> None:
     words = arguments(configuration)
