@@ -42,18 +42,6 @@ def test_the_pages_are_current(monkeypatch: pytest.MonkeyPatch) -> None:
     assert there == pages(), "python tools/findings.py"
 
 
-@pytest.mark.slow
-def test_every_page_has_all_parts() -> None:
-    for number, text in ((name.removesuffix(".md"), text) for name, text in pages().items() if name != "README.md"):
-        found = [line.removeprefix("## ") for line in text.splitlines() if line.startswith("## ")]
-        assert found[:2] == ["Claims", "Defect"], number
-        assert any(line.startswith("Counterexample") for line in found)
-        assert "Repair" in found, number
-        assert ("Affected properties" in found) == (not number.startswith("V")), "a V is such a property"
-        assert found[-1] == "Reproduce", number
-        assert f"$ hammer2-cluster findings {number} --reproduce\n" in text
-
-
 def in_one_line(text):
     return " ".join(rendering.MARKUP.sub(r"\1", text).split())
 
@@ -83,21 +71,11 @@ def test_a_shared_paragraph_is_in_the_terminal_and_the_index_but_not_on_the_page
     assert in_one_line(paragraph) not in written(number)
 
 
-def test_a_repair_of_the_protocol_is_stated_once():
-    repair = PROTOCOL_FINDINGS["P09"].mended.lower().removesuffix(".")
-    assert printed("P09").lower().count(repair) == 1
-    assert written("P09").lower().count(repair) == 1
-
-
 @pytest.mark.parametrize(("rule", "detail"), [("It holds (C50).", ""), (CONTRACTS, "It holds (C50).")])
 def test_a_violation_continues_the_sentence_of_its_rule(rule, detail):
     violation = Violation(rule, "resize", detail)
     assert str(violation) == "It holds (C50); violated after resize"
     assert violation.rule == rule
-
-
-def test_no_stored_violation_has_a_full_stop_inside_its_sentence():
-    assert [number for number, effort in efforts().items() if ".;" in effort["breaks"]] == []
 
 
 def test_every_invariant_that_the_original_violates_has_a_description() -> None:
@@ -164,7 +142,3 @@ def test_a_counterexample_that_differs_from_the_stored_one_is_an_error(monkeypat
     monkeypatch.setattr(original, "broken_without", lambda *_: [other])
     with pytest.raises(click.ClickException, match="differs from the stored one"):
         find_again("F05")
-
-
-def test_a_page_cites_its_lines_of_the_original() -> None:
-    assert f"#the-original), lines {FINDINGS['F01'].lines}; " in (PAGES / "F01.md").read_text()

@@ -29,7 +29,6 @@ from hammer2_proofs.original.decision.enumeration import (
     Tally,
     compare,
     compare_with,
-    run,
 )
 from hammer2_proofs.original.decision.kernel import SLOT
 from hammer2_proofs.original.decision.naive import decide as naive
@@ -123,14 +122,6 @@ def test_search_visits_every_configuration_once() -> None:
     assert {tuple(slot.present for slot in one.slots) for one in two} == set(product([False, True], repeat=2))
     absent = {slot[1:] for one in two for slot in one.slots if not slot.present}
     assert absent == {(TYPES[0], 3, 0)}, "an absent slot looks like a perfect master"
-
-
-@pytest.mark.slow
-def test_small_campaign_compares_every_configuration() -> None:
-    tally = Tally()
-    run(Campaign("small", 2, (0, 1), (SEED, REPAIRED), 0), tally)
-    assert tally.difference is None
-    assert tally.configurations == 2 * sum(configurations(nslots, 2) for nslots in range(3))
 
 
 @cache

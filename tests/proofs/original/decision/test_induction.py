@@ -1,4 +1,4 @@
-"""The proof for any number of slots succeeds, and fails if anything in it is wrong."""
+"""The proof for any number of slots fails if anything in it is wrong. The step `proofs` shows that it succeeds."""
 
 import importlib.util
 from collections.abc import Callable, Iterable
@@ -10,12 +10,11 @@ import pytest
 import z3
 
 import hammer2_cluster.original.resolve
-from hammer2_proofs.engines.smt.obligations import Obligation, Solver, Status, discharge
+from hammer2_proofs.engines.smt.obligations import Obligation, Status, discharge
 from hammer2_proofs.engines.smt.source import Refused
 from hammer2_proofs.engines.smt.values import Truth
 from hammer2_proofs.original.decision import induction
 from hammer2_proofs.original.decision.induction import (
-    a_best_one_exists,
     any_number_of_slots,
     any_quorum,
     any_situation,
@@ -29,14 +28,12 @@ from hammer2_proofs.original.decision.induction.instance import few_slots
 from hammer2_proofs.original.decision.induction.invariants import in_choose
 from hammer2_proofs.original.decision.induction.rule import Claim, by_induction, written_out
 from hammer2_proofs.original.decision.inputs import any_semantics
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe
-
-both = pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=describe)
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 
 
-def not_proved(obligations: Iterable[Obligation], solver: Solver = "z3") -> dict[str, Status]:
+def not_proved(obligations: Iterable[Obligation]) -> dict[str, Status]:
     """Return the status of each obligation that is not proved."""
-    results = (discharge(obligation, solver, timeout=30) for obligation in obligations)
+    results = (discharge(obligation, timeout=30) for obligation in obligations)
     return {result.name: result.status for result in results if result.status is not Status.PROVED}
 
 
@@ -46,31 +43,9 @@ def of(function: str, semantics: Semantics, program: ModuleType = hammer2_cluste
     return claim
 
 
-# Successful proofs. `hammer2-cluster prove` runs all of them in both solvers.
-
-
 @pytest.mark.long
-def test_decision_is_right_for_any_number_of_slots_and_any_repairs() -> None:
+def test_the_released_function_gives_obligations_that_hold() -> None:
     assert not_proved(any_number_of_slots(any_semantics())) == {}
-
-
-@pytest.mark.slow
-@both
-def test_cvc5_also_proves_the_quorum_function(semantics: Semantics) -> None:
-    assert not_proved(by_induction(of("quorum", semantics)), "cvc5") == {}
-
-
-@pytest.mark.slow
-@both
-@pytest.mark.parametrize("length", [0, 1, 3])
-def test_quantified_specification_equals_the_declarative_one(semantics: Semantics, length: int) -> None:
-    assert not_proved(x for claim in declared(semantics, length) for x in written_out(claim)) == {}
-
-
-@pytest.mark.slow
-@both
-def test_specification_determines_a_unique_verdict(semantics: Semantics) -> None:
-    assert not_proved([*no_choice_is_left(semantics), *a_best_one_exists()]) == {}
 
 
 # Bugs in the program.

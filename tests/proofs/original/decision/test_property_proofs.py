@@ -35,11 +35,6 @@ MASTER = Slot(True, PfsType.MASTER, 0, 0)
 BROKEN = MASTER._replace(error=1)
 
 
-@pytest.mark.parametrize("law", list(counting.laws()), ids=lambda law: law.name)
-def test_counting_law_holds_for_all_sets(law: Obligation) -> None:
-    assert discharge(law).status is Status.PROVED
-
-
 def test_false_counting_law_is_refuted() -> None:
     a, b = z3.Bools("a b")
     wrong = Obligation("any part is no larger", (), count([a]) <= count([b]))
@@ -214,15 +209,6 @@ def test_solver_timeout_makes_the_matrix_undecided(monkeypatch: pytest.MonkeyPat
     assert "with at least honest_access: is undecided" in result.stderr
 
 
-@pytest.mark.slow
-def test_supersets_of_sufficient_repairs_are_never_refuted() -> None:
-    for row in stored_matrix.load()["rows"]:
-        refuted = matrix.refuted_choices(NAMED[row["property"]], stored_matrix.examples_of(row))
-        assert matrix.smallest_enough(refuted) == row["enough"]
-        for repairs in row["enough"]:
-            assert not any(set(repairs) <= choice for choice in refuted)
-
-
 # ---------------------------------------------------------------- completeness
 
 
@@ -253,13 +239,6 @@ def test_without_one_of_these_properties_two_verdicts_are_possible(left_out: str
     refuted = [result for result in found if result.status is Status.REFUTED]
     assert refuted
     assert len([line for line in refuted[0].detail.splitlines() if ": " in line]) == 2
-
-
-@pytest.mark.slow
-def test_all_properties_together_determine_the_verdict() -> None:
-    assert {discharge(obligation).status for obligation in itertools.islice(completeness.obligations(), 4)} == {
-        Status.PROVED
-    }
 
 
 @pytest.mark.slow

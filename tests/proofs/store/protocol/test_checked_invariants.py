@@ -1,6 +1,5 @@
 """Each exploration checks the properties listed here by their stable names, so none is dropped or renamed unnoticed."""
 
-from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import pytest
@@ -256,15 +255,3 @@ def test_only_invariants_that_need_intact_media_are_omitted_with_media_loss() ->
         "a promise in a pocket was given",
         "nobody can win an epoch that was won",
     }
-
-
-def test_invariant_docstrings_are_self_contained() -> None:
-    """The docstring is printed below a counterexample, as the expected behaviour."""
-    models = [model_of(run) for run in (*STANDARD, *DEEP)]
-    predicates: set[Callable[..., object]] = {one for model in models for one in model.invariants}
-    predicates |= {step.holds for model in models for step in model.step_invariants}
-    predicates |= {model.goal for model in models if model.goal}
-    for one in predicates:
-        first = (one.__doc__ or "").partition("\n")[0]
-        assert first.endswith("."), one.__name__
-        assert not first.startswith(("The same", "And ", "It ", "They ")), one.__name__

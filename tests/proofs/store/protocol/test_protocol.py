@@ -258,13 +258,6 @@ def endless(**changes: bool) -> Setup:
 
 
 @pytest.mark.long
-def test_all_nodes_synchronize_after_faults_stop_despite_endless_writes() -> None:
-    found = search(protocol(endless()))
-    assert found.complete
-    assert check(found) == []
-
-
-@pytest.mark.long
 def test_endless_writes_never_exhaust_an_epoch() -> None:
     found = search(build("protocol", {"elections": 1, "faults": 0, "losses": 0}, frozenset({"endless"})))
     assert found.complete

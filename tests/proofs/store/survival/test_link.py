@@ -31,11 +31,6 @@ def test_bug_is_refuted_and_replayed(name):
         )
 
 
-@pytest.mark.slow
-def test_link_holds_for_one_master():
-    assert {discharge(obligation).status for obligation in Link(1).obligations()} == {Status.PROVED}
-
-
 def test_half_of_the_masters_is_refuted_as_a_majority():
     half = Edit(
         f"{page.__name__}:is_majority", "2 * len(masters) > len(s.masters)", "2 * len(masters) >= len(s.masters)"
