@@ -128,7 +128,7 @@ def verify(  # noqa: PLR0913 - one parameter per option
         for path, start in (json_file, JSON_START), (junit, MARKUP_START), (html, MARKUP_START):
             empty_earlier_report(path, start)
     if quick and (set(names) - set(SUBJECTS) or deep or nightly):
-        raise click.UsageError("--quick selects its own steps, so it goes with a SUBJECT, but not with a STEP or --deep")
+        raise click.UsageError("--quick selects its own steps: it goes with a SUBJECT, but not with a STEP or --deep")
     if keep and paths.INSTALLED:
         raise click.UsageError("--keep needs a checkout of the project")
     if keep:
