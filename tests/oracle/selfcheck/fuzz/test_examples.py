@@ -83,7 +83,8 @@ SECOND_GENERATORS = {
     "operations": [
         setting("original.operations.answers.RandomAnswers.choose", lambda _, __, answers: answers[0]),
         other_worlds,
-        lambda patch: [patch.delitem(WORLDS, name) for name in [*WORLDS]],
+        # The undo runs backwards, and must restore the order, on which the cases of conform depend.
+        lambda patch: [patch.delitem(WORLDS, name) for name in reversed([*WORLDS])],
     ],
 }
 
