@@ -29,8 +29,9 @@ ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
 HEAD: Final = """# Findings in the 2015 code
 
-Each page has the broken claims, the smallest counterexample and the repair. `hammer2-cluster findings F01` shows the
-same in a terminal. `make pages` writes these pages. Upstream has [its own list](../vote-findings.md).
+Each page has the defect, its smallest counterexample and the repair. `hammer2-cluster findings F01` shows the same in
+a terminal, and quotes the broken claims. `make pages` writes these pages.
+Upstream has [its own list](../vote-findings.md).
 
 - **F** findings are defects in the code of [the original](../../explanation/trusted-base.md#the-original).
   F47 to F50 show only across calls, and arise in part from earlier repairs.

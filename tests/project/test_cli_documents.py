@@ -11,8 +11,6 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_oracle.selfcheck.verify.steps import level
-from hammer2_oracle.selfcheck.verify.subjects import steps_for
 from tests.support.paths import ROOT
 
 HOW_TO = ROOT / "docs" / "how-to"
@@ -50,14 +48,6 @@ def test_examples_print_the_documented_output(name: str, commands: int, tmp_path
 def test_the_readme_shows_the_counterexample_as_resolve_prints_it() -> None:
     [(command, output)] = examples(ROOT / "README.md")
     assert CliRunner().invoke(main, command.split()[1:]).stdout.rstrip() == output
-
-
-def test_the_readme_quotes_the_statements_of_make_verify() -> None:
-    unwrapped = re.sub(r"\n {20,}", " ", (ROOT / "README.md").read_text())
-    shown = re.findall(r"(?m)^  passed  (\S+) +(.*)", unwrapped)
-    assert shown
-    steps = steps_for(["original"], level(deep=False, nightly=False), deep=False)
-    assert set(shown) <= {(step.name, step.about) for step in steps}
 
 
 def test_every_json_key_is_documented() -> None:

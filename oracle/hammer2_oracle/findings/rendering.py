@@ -10,6 +10,7 @@ from typing import Final
 
 from hammer2_cluster.core.program import NAME, program
 from hammer2_oracle.findings.entry import WIDTH, Entry, Shared
+from hammer2_oracle.terminal.spelling import with_spelled_command
 
 MARKUP: Final = re.compile(r"\*\*|`|\[([^]]*)\]\([^)]*\)")
 
@@ -45,6 +46,7 @@ def markdown(entry: Entry) -> str:
             if isinstance(block, str):
                 lines += [*([] if in_list and block.startswith("- ") else [""]), *_wrapped(block)]
             else:
-                lines += ["", "```text", *(line.replace(program(), NAME).rstrip() for line in block), "```"]
+                shown = [with_spelled_command(line.replace(program(), NAME).rstrip()) for line in block]
+                lines += ["", "```text", *shown, "```"]
             in_list = isinstance(block, str) and block.startswith("- ")
     return "\n".join(lines) + "\n"

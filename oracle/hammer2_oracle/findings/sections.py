@@ -7,7 +7,7 @@ repair, and ``efforts()`` the result and CPU time of its latest reproduction.
 from collections.abc import Collection, Iterator
 
 from hammer2_cluster.core.program import NAME
-from hammer2_oracle.findings.entry import Evidence, Section, efforts, needs
+from hammer2_oracle.findings.entry import Evidence, Section, Shared, efforts, needs
 from hammer2_spec.original.claims import CLAIMS
 from hammer2_spec.original.findings import Finding
 from hammer2_spec.original.literal_findings import LiteralFinding
@@ -20,8 +20,10 @@ def introduction(finding: Finding | LiteralFinding, fixed_by: str = "") -> Itera
     claims = [
         f"- **{claim}** ({CLAIMS[claim].lines or 'derived'}): {CLAIMS[claim].promise}" for claim in finding.claims
     ]
-    yield Section("Claims", claims)
-    yield Section("Defect", [finding.story, f"{place}; fixed by the {fixed_by}." if fixed_by else f"{place}."])
+    place += f"; fixed by the {fixed_by}." if fixed_by else "."
+    broken = Shared("", f"It breaks [the claims](../claims.md) {', '.join(finding.claims)}.")
+    yield Section("Claims", [Shared(claim) for claim in claims])
+    yield Section("Defect", [finding.story, broken, place])
     yield Evidence().section()
 
 

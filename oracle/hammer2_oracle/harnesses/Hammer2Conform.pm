@@ -11,7 +11,7 @@ package Hammer2Conform;
 #         return { outcome => 'ok', focus => 0, error => 0, flags => 0x3304 };
 #     }
 #
-#     exit Hammer2Conform::serve('my port', '0.1', 'seed', \&decide);
+#     exit Hammer2Conform::serve('my port', '0.1', 'original', \&decide);
 #
 #     $ hammer2-cluster conform -- perl port.pl
 #
@@ -43,7 +43,7 @@ my %FIELDS = (put => ['name', 'content', 'client'], remove => ['name', 'client']
     reconnect => ['node'], replace => ['node'], fail => ['node', 'at'], crash => ['node', 'at'], resync => [], status => []);
 
 # Answer requests until the oracle sends stop, and return the exit status. $semantics names the port's repairs:
-# 'seed' (none), 'repaired-3' (recommended), '+name,..' or 'repaired-3,-name,..'.
+# 'original' (none), 'repaired-3' (recommended), '+name,..' or 'repaired-3,-name,..'.
 # Either $resolve or $begin may be undef.
 sub serve {
     my ($name, $version, $semantics, $resolve, $begin, $capabilities) = @_;

@@ -12,7 +12,7 @@
  *	int
  *	main(void)
  *	{
- *		return conform_serve("my port", "0.1", "seed", decide);
+ *		return conform_serve("my port", "0.1", "original", decide);
  *	}
  *
  *	$ cc -O2 -o port port.c $(pkg-config --cflags --libs json-c)
@@ -222,8 +222,8 @@ conform_listen(const struct conform_port *port)
 }
 
 /*
- * Serve a resolve callback. The name and version appear in reports. semantics names the port's repairs: "seed" (none),
- * "repaired-3" (recommended), "+name,.." or "repaired-3,-name,..".
+ * Serve a resolve callback. The name and version appear in reports. semantics names the port's repairs:
+ * "original" (none), "repaired-3" (recommended), "+name,.." or "repaired-3,-name,..".
  */
 static inline int
 conform_serve(const char *name, const char *version, const char *semantics, conform_resolve_t *resolve)

@@ -8,13 +8,13 @@ To test hammer2_cluster_resolve():
         ...  # call your resolve through ctypes, cffi or a subprocess
         return hammer2_conform.Answer(focus=0, error=0, flags=0x3304)
 
-    hammer2_conform.serve("my port", "0.1", "seed", decide)
+    hammer2_conform.serve("my port", "0.1", "original", decide)
 
     $ hammer2-cluster conform -- python port.py
 
 To test a whole cluster, pass a class with the methods of ``Cluster``. It is instantiated for each scenario:
 
-    hammer2_conform.serve("my port", "0.1", "seed", begin=MyCluster)
+    hammer2_conform.serve("my port", "0.1", "original", begin=MyCluster)
 
 To test single operations, pass a callback that sends its chain-layer calls to the oracle:
 
@@ -23,7 +23,7 @@ To test single operations, pass a callback that sends its chain-layer calls to t
         effects = below({"f": "chain_ref", "chain": 3})  # for each call on another layer
         return hammer2_conform.Performed(state={"clusters": {"0": ...}})
 
-    hammer2_conform.serve("my port", "0.1", "seed", perform=perform)
+    hammer2_conform.serve("my port", "0.1", "original", perform=perform)
 
 This file needs only the standard library.
 """
@@ -163,7 +163,7 @@ def serve(
     Args:
         name: the port's name, for reports.
         version: the port's version, for reports.
-        semantics: its repairs: ``seed`` (none), ``repaired-3`` (recommended), ``+name,..`` or ``repaired-3,-name,..``.
+        semantics: its repairs: ``original`` (none), ``repaired-3`` (all), ``+name,..`` or ``repaired-3,-name,..``.
         resolve: performs one call of resolve.
         begin: creates a cluster from a list of ``master`` and ``slave``, and pfs_nmasters.
         capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition`` and ``pause``.

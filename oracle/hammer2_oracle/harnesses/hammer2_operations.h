@@ -6,7 +6,7 @@
  *     #define H2O_OPERATIONS (H2O_REF | H2O_DROP | H2O_COPY)     leave this out if you have all 33
  *     #include "hammer2_operations.h"
  *
- *     int main(void) { return h2o_serve("my port", "1.0", "seed"); }
+ *     int main(void) { return h2o_serve("my port", "1.0", "original"); }
  *
  * Link this with your functions, and run `hammer2-cluster conform -- ./port`. Include this header in one file only,
  * because it defines the chain layer. operations_example.c is a complete port of some operations.
@@ -177,7 +177,7 @@ static inline void h2o_answer(const struct h2o_json *request) {
         h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"this port has only the operations of 2015\"}", h2o_run);
 }
 
-/* Answer requests until told to stop. semantics names the port's repairs: "seed" (none), "repaired-3" or "+name,..". */
+/* Answer requests until the stop. semantics names the port's repairs: "original" (none), "repaired-3" or "+name,..". */
 static inline int h2o_serve(const char *name, const char *version, const char *semantics) {
     h2o_take_stdout();
     for (;;) {

@@ -92,5 +92,5 @@ void hammer2_cluster_delete(hammer2_trans_t *trans, hammer2_cluster_t *cparent, 
 #include "hammer2_operations.h"
 
 int main(void) {
-    return h2o_serve("example", "1.0", "seed");
+    return h2o_serve("example", "1.0", "original");
 }

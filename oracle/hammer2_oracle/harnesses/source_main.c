@@ -12,5 +12,5 @@
 #include "hammer2_operations.h"
 
 int main(void) {
-    return h2o_serve("source_copy.c", "2015", "seed");
+    return h2o_serve("source_copy.c", "2015", "original");
 }

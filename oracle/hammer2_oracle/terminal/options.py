@@ -28,8 +28,8 @@ Repairs: TypeAlias = of_vote.Repairs | of_sync.Repairs
 KNOWN: Final[dict[str, Decision | Vote]] = {**DECISIONS, **VOTES}
 _LATER_REPAIRS: Final = (*VERSION_2_REPAIRS, *VERSION_3_REPAIRS)
 SWITCHES_HELP: Final = (
-    "+NAME applies only the named repairs. -NAME subtracts them from repaired, which for the 2015 code also lacks "
-    f"{', '.join(_LATER_REPAIRS)}. To drop only the named ones, say repaired-3,-NAME."
+    "+NAME applies only the named repairs, and repaired-3,-NAME all but those. For the older sets, see "
+    "docs/reference/semantics.md."
 )
 
 
@@ -112,10 +112,10 @@ def semantics_option(default: str) -> Callable[[F], F]:
     return click.option(
         "--semantics",
         type=SemanticsType(),
-        metavar="seed|repaired|repaired-2|repaired-3|+NAME,..|-NAME,..",
+        metavar="original|repaired-3|+NAME,..",
         default=default,
         show_default=True,
-        help="Repairs to apply. For none, say original (2015), upstream (2020) or seed (either). For a port, "
+        help="Repairs to apply. For none, say original (2015) or upstream (2020). For a port, "
         f"we recommend repaired-3 (2015) or repaired (2020). {SWITCHES_HELP}",
     )
 

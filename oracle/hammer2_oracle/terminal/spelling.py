@@ -12,7 +12,7 @@ import click
 from hammer2_cluster.core.program import quoted
 
 _KEY: Final = "hammer2_oracle.semantics"
-_IN_A_COMMAND: Final = re.compile(r"(\b(?:resolve|prove|check|conform) (?:\S+ )*?--semantics )(\S+)")
+_IN_A_COMMAND: Final = re.compile(r"(\b(?:resolve|prove|check|conform|explore) (?:\S+ )*?--semantics )(\S+)")
 
 
 def remember(name: str, typed: str) -> None:

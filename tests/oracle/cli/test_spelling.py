@@ -24,8 +24,14 @@ def test_resolve_answers_with_the_users_name(typed, shown, stored):
     assert json.loads(CliRunner().invoke(main, [*arguments, "--json"]).stdout)["semantics"] == stored
 
 
-def test_only_commands_that_know_the_other_name_are_respelled():
+def test_the_arguments_of_a_port_are_not_respelled():
     line = "hammer2-cluster conform --semantics {} -- ./port check --semantics seed"
     assert with_spelled_command(line.format("seed")) == line.format("original")
-    explore = "hammer2-cluster explore protocol --semantics seed"
-    assert with_spelled_command(explore) == explore
+
+
+@pytest.mark.slow
+def test_explore_knows_the_original_by_both_names():
+    arguments = ["explore", "tree", "--tids", "2", "--depth", "10", "--json", "--semantics"]
+    old, new = (CliRunner().invoke(main, [*arguments, name]) for name in ("seed", "original"))
+    assert old.exit_code == new.exit_code == 1
+    assert json.loads(old.stdout)["states"] == json.loads(new.stdout)["states"]

@@ -50,7 +50,7 @@ def _reject_options_with_vectors() -> None:
 @click.argument("command", metavar="-- COMMAND...", nargs=-1, required=True, type=click.UNPROCESSED)
 @click.option(
     "--semantics",
-    metavar="claimed|auto|seed|repaired|repaired-2|repaired-3|+NAME,..|-NAME,..",
+    metavar="claimed|auto|original|repaired-3|+NAME,..",
     default="claimed",
     show_default=True,
     help="The expected repairs: those it claims, those inferred from its answers (auto), or the given set. "

@@ -63,9 +63,7 @@ def bounds(command: Callable[..., None]) -> Callable[..., None]:
 @bounds
 @click.option("--bug", is_flag=True, help="Inject a bug into the calibration model.")
 @click.option("--without", multiple=True, metavar="NAME", help="Disable a protocol mechanism.")
-@click.option(
-    "--semantics", metavar="TEXT", help="Mechanisms: seed (the 2015 design) or repaired, with changes: seed,+promise."
-)
+@click.option("--semantics", metavar="TEXT", help="Mechanisms: original or repaired, with changes: original,+promise.")
 @click.option("--with", "plus", multiple=True, metavar="NAME", help="Enable a mechanism or an option of the model.")
 @click.option("--symmetry", is_flag=True, help="Identify states that differ by a permutation of nodes.")
 @click.option("--workers", type=worker_count, default="1", metavar="N|auto", show_default=True, help="Threads.")

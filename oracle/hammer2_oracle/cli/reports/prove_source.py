@@ -31,6 +31,7 @@ from hammer2_oracle.terminal.restrictions import Restriction, restricted, restri
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.spelling import spelled
 from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import explanation
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import input_of, output_of
@@ -47,7 +48,6 @@ from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduce
 from hammer2_proofs.original.decision.examples import told
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.shrinking import shrink
-from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote.shrinking import shrink as shrink_call
 from hammer2_spec.original.decision import notation
 from hammer2_spec.original.decision.configuration import Configuration

@@ -179,7 +179,7 @@ MECHANISMS_OF = {"protocol": MECHANISMS, "tree": TREE_MECHANISMS}
 
 
 def switches_of(name: str, semantics: str) -> frozenset[str]:
-    """Return the switches for semantics such as ``seed``, ``repaired`` or ``seed,+promise``.
+    """Return the switches for semantics such as ``original``, ``repaired`` or ``original,+promise``.
 
     Raises:
         ValueError: the model has no mechanisms, or the text names an unknown one.
@@ -187,7 +187,8 @@ def switches_of(name: str, semantics: str) -> frozenset[str]:
     if name not in MECHANISMS_OF:
         raise ValueError(f"{name} has no mechanisms: --semantics is for {' and '.join(MECHANISMS_OF)}")
     names = MECHANISMS_OF[name]
-    on = chosen(semantics, names, {"seed": ORIGINAL_MECHANISMS & {*names}, "repaired": frozenset(names)})
+    original = ORIGINAL_MECHANISMS & {*names}
+    on = chosen(semantics, names, {"original": original, "seed": original, "repaired": frozenset(names)})
     return frozenset(f"without-{mechanism}" for mechanism in names if mechanism not in on)
 
 
