@@ -67,7 +67,7 @@ def measure(python: Command) -> Measured:
 
 def _cpu_seconds_of(checkout: Path, target: str) -> float:
     """Run a target of make. Raise CalledProcessError unless it passes."""
-    command = ["make", "-C", str(checkout), target]
+    command = ["make", "-C", str(checkout), target, "ARGS="]  # it would inherit those of `make bench`
     with subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=sys.stderr) as child:
         _, status, usage = os.wait4(child.pid, 0)
     if status:
