@@ -12,14 +12,18 @@ Sequences of whole steps follow, with their own bounds. The larger ones need MAX
 # all answers is too slow for most cases, so ``limits`` selects a limit for each. Late nodes are left to ``lateness``.
 
 import sys
-import time
 from collections import defaultdict
+from collections.abc import Callable, Iterable
+from functools import partial
+from typing import NamedTuple
 
 import click
 
+from hammer2_proofs.engines.mutation.runner import cpu_seconds
 from hammer2_proofs.original.operations import extras, sequences
 from hammer2_proofs.original.operations.programs import ATTACHING, PROGRAMS, UNDER_A_PARENT, WORLDS
-from hammer2_proofs.original.operations.search import Case, Coverage, cases, search
+from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, cases, search
+from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.semantics import REPAIRED_3
 
@@ -127,29 +131,50 @@ def limits(most_bad: int, share: int, *, quick: bool) -> dict[int | None, list[C
     return by_limit
 
 
+class Piece(NamedTuple):
+    """A search that needs no other."""
+
+    counterexamples: Callable[[Coverage], Iterable[Counterexample]]
+    total: Coverage
+    """The coverage to which its own is added."""
+    summary: str = ""
+
+
+def _searched(piece: Piece) -> Coverage:
+    """Run a piece, and raise NotPassed at its first counterexample."""
+    coverage = Coverage()
+    for counterexample in piece.counterexamples(coverage):
+        raise NotPassed(str(counterexample))
+    if piece.summary:
+        print(piece.summary)
+    return coverage
+
+
 def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) -> int:
     """Run all cases, until a rule is violated. Return 0 if none is and every possible answer was given, else 1."""
-    began = time.process_time()
-    complete, bounded = Coverage(), Coverage()
+    began = cpu_seconds()
+    complete, bounded, across = Coverage(), Coverage(), Coverage()
+    pieces = []
     by_limit = limits(most_bad, share, quick=quick)
     for limit in sorted(by_limit, key=lambda limit: -1 if limit is None else limit):
-        for counterexample in search(by_limit[limit], REPAIRED_3, limit, complete if limit is None else bounded):
-            print(counterexample)
-            return 1
         answers = "every combination of answers" if limit is None else f"up to {limit} bad answers in a run"
-        print(f"{counted(len(by_limit[limit]), 'case')} with {answers}", flush=True)
-    across = Coverage()
+        summary = f"{counted(len(by_limit[limit]), 'case')} with {answers}"
+        total = complete if limit is None else bounded
+        pieces.append(Piece(partial(search, by_limit[limit], REPAIRED_3, limit), total, summary))
     for bounds in sequences.QUICK if quick or most_bad < MAX_BAD else sequences.FULL:
-        for counterexample in search(bounds.cases(), REPAIRED_3, bounds.most_bad, across):
-            print(counterexample)
-            return 1
-        steps = (
-            f"{counted(len(bounds.cases()), 'sequence')} of {counted(bounds.length, 'step')} and a read of everything"
+        summary = (
+            f"{counted(len(bounds.cases()), 'sequence')} of {counted(bounds.length, 'step')} and a read of everything, "
+            f"with up to {bounds.most_bad} bad answers in a run"
         )
-        print(f"{steps}, with up to {bounds.most_bad} bad answers in a run", flush=True)
-    for counterexample in extras.counterexamples(bounded):
-        print(counterexample)
-        return 1
+        pieces.append(Piece(partial(search, bounds.cases(), REPAIRED_3, bounds.most_bad), across, summary))
+    pieces.append(Piece(extras.counterexamples, bounded))
+    try:
+        for piece, coverage in zip(pieces, results_of(_searched, pieces), strict=True):
+            piece.total.runs += coverage.runs
+            piece.total.given.update(coverage.given)
+    except NotPassed as failure:
+        print(failure)
+        return failure.status
     never = set(complete.never_given()) & set(bounded.never_given())
     for question, answer in sorted(never):
         print(f"never answered: {question}: {answer}")
@@ -157,7 +182,7 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
         f"operations, repaired-3: {len(PROGRAMS)} programs on {len(WORLDS)} clusters, 0 violations in "
         f"{complete.runs:,} runs that exhaust small clusters, and {bounded.runs:,} with up to "
         f"{counted(most_bad, 'injected fault')}, the last in one of {counted(share, 'case')}; "
-        f"{across.runs:,} runs of sequences; {time.process_time() - began:.0f} CPU-seconds"
+        f"{across.runs:,} runs of sequences; {cpu_seconds() - began:.0f} CPU-seconds"
     )
     return 1 if never else 0
 
