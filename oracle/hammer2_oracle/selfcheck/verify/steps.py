@@ -52,7 +52,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "quorum",
         (*PROVE, "--solver", "z3", SMALL_EQUIVALENCE, *QUORUM_INDUCTION, *QUORUM_PROPERTIES),
-        4,
+        7,
         Kind.PROVED,
         "The count of votes for a quorum meets its specification, for any number of nodes",
         quick=True,
@@ -61,7 +61,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "recorded-current",
         _recordings(CURRENT_RECORDINGS, "check", "collect", "sync"),
-        25,
+        35,
         Kind.RECORDED,
         f"The reference agrees with {CURRENT_RECORDINGS:,} recordings of upstream",
         quick=True,
@@ -74,7 +74,7 @@ STEPS: tuple[Step, ...] = (
             _real(301, STEP_3, "real-step3-public.jsonl.xz", "real-disk-public.jsonl.xz", "full-step3.json"),
             _real(150, "+resize,+avoid_panics,+deep_flush", "real-cured-public.jsonl.xz"),
         ),
-        6,
+        7,
         Kind.RECORDED,
         "The reference predicts the recorded resyncs of the whole filesystem, and the disks that they leave",
         quick=True,
@@ -83,7 +83,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "recorded-original",
         _recordings(ORIGINAL_RECORDINGS, "resolve", "traces"),
-        15,
+        18,
         Kind.RECORDED,
         f"The reference agrees with {ORIGINAL_RECORDINGS:,} recordings of the 2015 code",
         quick=True,
@@ -92,7 +92,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "survival",
         _module("store.survival"),
-        60,
+        170,
         Kind.PROVED,
         "The protocol keeps every acknowledged write while a majority of the masters' disks survives",
         ("cvc5",),
@@ -101,7 +101,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "check-proofs",
         _module("upstream.vote", "prove"),
-        75,
+        85,
         Kind.PROVED,
         "In the reference, the repaired vote (cluster_check) has all its properties, for up to 8 nodes",
         quick=True,
@@ -110,7 +110,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "c-example",
         (*PROVE, "--source", "harnesses/example_cluster.c", *UPSTREAM_CHECK),
-        15,
+        20,
         Kind.PROVED,
         "The example port's C equals the reference, for up to 4 nodes",
         reusable=False,
@@ -119,7 +119,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "proofs",
         joined((*PROVE, SMALL_EQUIVALENCE), (*PROVE, "induction", "counting", "sizes", "completeness", "master-count")),
-        55,
+        105,
         Kind.PROVED,
         "The choice of the copy to read (resolve) equals its specification, with any set of repairs",
         ("cvc5",),
@@ -128,7 +128,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "properties",
         _module("original.decision.matrix"),
-        45,
+        75,
         Kind.PROVED,
         "The repaired specification of resolve has all its properties, for up to 8 nodes",
         subject=Subject.ORIGINAL,
@@ -136,7 +136,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "votes",
         _module("original.votes"),
-        40,
+        60,
         Kind.PROVED,
         "The repaired operations vote and choose a copy as specified, and in a model the marks of repaired-3 keep "
         "every accepted write, for up to 8 nodes; that they take these steps in the right order is only tested",
@@ -145,7 +145,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "contracts",
         _module("original.contracts.check", "--confirmed"),
-        65,
+        70,
         Kind.PROVED,
         "lock, modify and some other functions keep their contracts on every path; the operations run on 2 nodes",
         subject=Subject.ORIGINAL,
@@ -153,7 +153,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "interleavings",
         _module("original.interleavings", "--on", "model"),
-        65,
+        95,
         Kind.EXPLORED,
         "The invariants hold in every order of lock, modify, node failure and resync, with a model in place "
         "of the real commit and copy",
@@ -163,7 +163,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "collect-interleavings",
         _module("upstream.vote", "explore"),
-        35,
+        75,
         Kind.EXPLORED,
         "In the reference, the repaired xop_collect has its properties in every order of the nodes' replies",
         subject=Subject.UPSTREAM,
@@ -171,7 +171,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "advice",
         _module("upstream.vote", "advice"),
-        25,
+        30,
         Kind.EXPLORED,
         "In the reference, neither of the two advised groups of repairs makes upstream's vote worse",
         subject=Subject.UPSTREAM,
@@ -179,7 +179,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "callers",
         _module("upstream.vote", "callers"),
-        3,
+        4,
         Kind.EXPLORED,
         "A model of xop_collect's callers shows which defects they reach",
         subject=Subject.UPSTREAM,
@@ -187,7 +187,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "sync-orders",
         _module("upstream.sync", "explore"),
-        25,
+        30,
         Kind.EXPLORED,
         "In the reference, an idealized resync with all repairs has its properties in every order of the "
         "nodes' replies",
@@ -196,7 +196,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "every-small-configuration",
         _module("original.decision.enumeration"),
-        25,
+        35,
         Kind.EXPLORED,
         "resolve agrees with a naive version, for up to 3 nodes",
         ("numba",),
@@ -205,7 +205,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "operations",
         _module("original.operations", "1", "8", "--quick"),
-        45,
+        65,
         about="The repaired operations keep their contracts on small clusters; faults are injected in only 1 of 8 "
         "cases",
         quick=True,
@@ -214,16 +214,16 @@ STEPS: tuple[Step, ...] = (
     Step(
         "late-nodes",
         _module("original.operations.lateness"),
-        70,
+        210,
         about="The repaired operations keep their rules when nodes answer late, in the orders that a heuristic "
         "search picks",
         subject=Subject.ORIGINAL,
-        sample=Sample(15, "The repaired operations keep their rules in a sample of the search with late nodes"),
+        sample=Sample(20, "The repaired operations keep their rules in a sample of the search with late nodes"),
     ),
     Step(
         "protocol",
         _module("store.protocol.verification", "protocol", "tree"),
-        25,
+        35,
         Kind.EXPLORED,
         "The protocol's invariants hold; nodes catch up once faults stop",
         LLVM,
@@ -232,7 +232,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "schedules",
         _module("store.schedules"),
-        55,
+        105,
         Kind.EXPLORED,
         "The store's replication code follows the protocol under faults",
         LLVM,
@@ -250,7 +250,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "findings",
         ("python", "-m", "hammer2_oracle.selfcheck.verify.defects"),
-        35,
+        85,
         Kind.DEFECTS,
         "Every defect shows in its counterexample or recorded outcomes",
         quick=True,
@@ -258,7 +258,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "real-cluster",
         _module("original.interleavings", "--on", "cluster"),
-        180,
+        330,
         about="The reference's real commit and resync keep the invariants in a systematic test, which is no proof",
         subject=Subject.ORIGINAL,
         sample=Sample(80, "The reference's real commit and resync keep the invariants in a sample of their test"),
@@ -273,28 +273,28 @@ STEPS: tuple[Step, ...] = (
             f"--seed={DEFAULT_SEED}",
             "--kept=/dev/null",
         ),
-        10,
+        28,
         about="The reference cluster keeps its invariants in a few random runs",
         subject=Subject.ORIGINAL,
     ),
     Step(
         "state-machine",
         _module("store.stateful", "--depth", "1", "--runs", "10"),
-        30,
+        35,
         about="The simulated store keeps its guarantees in runs with faults",
         subject=Subject.STORE,
     ),
     Step(
         "collect-random",
         _module("upstream.vote", "random"),
-        11,
+        13,
         about="The results for upstream's vote hold on random larger clusters",
         subject=Subject.UPSTREAM,
     ),
     Step(
         "sync-random",
         _module("upstream.sync", "random"),
-        10,
+        12,
         about="The reference's results for upstream's resync hold on random clusters",
         subject=Subject.UPSTREAM,
     ),
@@ -307,7 +307,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "calibration",
         _module("store.protocol.verification", "calibration"),
-        7,
+        8,
         about="The model checker finds the known number of states of a model",
         needs=LLVM,
         subject=Subject.STORE,

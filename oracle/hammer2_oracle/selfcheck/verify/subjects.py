@@ -26,16 +26,16 @@ class Share(NamedTuple):
 
 
 SHARES: Final = {
-    ("proofs", Subject.ORIGINAL): Share(("--solver", "z3"), 25, second_opinion="cvc5"),
+    ("proofs", Subject.ORIGINAL): Share(("--solver", "z3"), 30, second_opinion="cvc5"),
     ("properties", Subject.ORIGINAL): Share(("--repaired",), 20, second_opinion="the table of minimal repairs"),
     ("contracts", Subject.ORIGINAL): Share(("original",), 45),
     ("contracts", Subject.UPSTREAM): Share(("upstream",), 5, "The contracts of copy_contents hold on all paths"),
     ("contracts", Subject.STORE): Share(("store",), 20, "Contracts of the store's small functions hold on all paths"),
-    ("interleavings", Subject.ORIGINAL): Share(("--subject", "original"), 50),
+    ("interleavings", Subject.ORIGINAL): Share(("--subject", "original"), 75),
     ("interleavings", Subject.STORE): Share(
         ("--subject", "store"), 15, "The invariants hold in every order of offline writes and merges, in a model"
     ),
-    ("real-cluster", Subject.ORIGINAL): Share(("--subject", "original"), 160, second_opinion="longer sequences"),
+    ("real-cluster", Subject.ORIGINAL): Share(("--subject", "original"), 290, second_opinion="longer sequences"),
     ("real-cluster", Subject.STORE): Share(
         ("--subject", "store"), 10, "The real offline writes and merges keep the invariants in short runs"
     ),
