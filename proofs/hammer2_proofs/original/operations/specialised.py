@@ -107,7 +107,7 @@ class Facts:
             case ast.Constant():
                 return node
             case ast.Tuple(elts=[]):
-                return ast.Constant(False)
+                return ast.Constant(())  # type: ignore[arg-type]  # compile accepts it, but the stubs do not
             case ast.Await(value=ast.Call(func=ast.Name(id=name))) | ast.Call(func=ast.Name(id=name)):
                 if name == "bool" and isinstance(node, ast.Call):
                     known = self.truth(node.args[0])
@@ -514,6 +514,14 @@ class _DeadCodeRemover(ast.NodeTransformer):
         self.generic_visit(node)
         if all(isinstance(statement, ast.Pass) for statement in (*node.body, *node.orelse)):
             return None if self._facts.is_quiet(node.test) else ast.copy_location(ast.Expr(node.test), node)
+        return node
+
+    def visit_Try(self, node: ast.Try) -> ast.AST:
+        self.generic_visit(node)
+        required = [node.body, *(handler.body for handler in node.handlers)]
+        for block in required if node.handlers else [*required, node.finalbody]:
+            if not block:
+                block.append(ast.copy_location(ast.Pass(), node))
         return node
 
     def visit_For(self, node: ast.For) -> ast.AST | None:
