@@ -5,7 +5,7 @@ from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, needed
 from hammer2_oracle.conform.operation.calls import CALLS, Arguments
 from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults
 from hammer2_spec.original.cluster_rules import chains_of
-from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, Lookup, Modify, Resolve
+from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, Error, Lookup, Modify, Resolve
 
 
 def _set_marks(caller: Caller, *slots: int) -> None:
@@ -58,6 +58,17 @@ def attach_after_a_resync(caller: Caller) -> Arguments:
     _set_marks(caller)
     key = caller.one_of(*FREE_KEYS)
     return parent.pmp, caller.seek(parent, key), element, key, 0, int(BrefType.INODE), INODE_BYTES, 0
+
+
+def rename_of_an_unreadable_element(caller: Caller) -> Arguments:
+    """Rename after a resync, and after every copy has failed another client's read. No node is written or marked."""
+    parent = caller.directory()
+    element = caller.element(parent)
+    caller.do(topology.delete, parent, element, 0)
+    _set_marks(caller)
+    for _, chain in element.members():
+        chain.error = Error.IO
+    return parent, element, 0, None
 
 
 def resize_under_the_directory(caller: Caller) -> Arguments:

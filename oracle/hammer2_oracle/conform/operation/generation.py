@@ -120,6 +120,7 @@ BESIDE_A_SLAVE: Final = (
     Setting("lookup_done", THREE_MASTERS),
     Setting("load_async", THREE_MASTERS, arguments=_rare_calls.load_without_a_focus),
     Setting("load_async", THREE_MASTERS, arguments=_rare_calls.load_partly_in_memory),
+    Setting("rename", WORLDS["a master"], arguments=_rare_calls.rename_of_an_unreadable_element),
 )
 """The settings that get a slave in a random slot."""
 SLAVE_PERIOD: Final = 16
