@@ -33,6 +33,7 @@ HARMLESS_UNDER_REPAIRED_3 = [
     "a late member that cannot read is kept",
     "a load before any vote takes the fastest of several versions",
     "a search goes on without a new vote after the loss of its focus",
+    "only the first member that has failed leaves",
 ]
 
 
