@@ -1,6 +1,7 @@
 """The steps to arguments that the repairs treat specially, and that ``calls`` seldom arrives at."""
 
 from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original.objects import Cluster
 from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, needed
 from hammer2_oracle.conform.operation.calls import CALLS, Arguments
 from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults
@@ -50,22 +51,25 @@ def create_after_a_resync(caller: Caller) -> Arguments:
     return arguments
 
 
-def attach_after_a_resync(caller: Caller) -> Arguments:
-    """Attach an element that a slave still has at its old key, so an undo must not delete it there."""
+def _deleted_before_a_resync(caller: Caller) -> tuple[Cluster, Cluster]:
+    """Return the directory, and an element that was deleted from it."""
     parent = caller.directory()
     element = caller.element(parent)
     caller.do(topology.delete, parent, element, 0)
     _set_marks(caller)
+    return parent, element
+
+
+def attach_after_a_resync(caller: Caller) -> Arguments:
+    """Attach an element that a slave still has at its old key, so an undo must not delete it there."""
+    parent, element = _deleted_before_a_resync(caller)
     key = caller.one_of(*FREE_KEYS)
     return parent.pmp, caller.seek(parent, key), element, key, 0, int(BrefType.INODE), INODE_BYTES, 0
 
 
 def rename_of_an_unreadable_element(caller: Caller) -> Arguments:
     """Rename after a resync, and after every copy has failed another client's read. No node is written or marked."""
-    parent = caller.directory()
-    element = caller.element(parent)
-    caller.do(topology.delete, parent, element, 0)
-    _set_marks(caller)
+    parent, element = _deleted_before_a_resync(caller)
     for _, chain in element.members():
         chain.error = Error.IO
     return parent, element, 0, None

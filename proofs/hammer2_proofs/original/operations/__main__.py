@@ -162,11 +162,12 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
         total = complete if limit is None else bounded
         pieces.append(Piece(partial(search, by_limit[limit], REPAIRED_3, limit), total, summary))
     for bounds in sequences.QUICK if quick or most_bad < MAX_BAD else sequences.FULL:
+        of_this_size = bounds.cases()
         summary = (
-            f"{counted(len(bounds.cases()), 'sequence')} of {counted(bounds.length, 'step')} and a read of everything, "
+            f"{counted(len(of_this_size), 'sequence')} of {counted(bounds.length, 'step')} and a read of everything, "
             f"with up to {bounds.most_bad} bad answers in a run"
         )
-        pieces.append(Piece(partial(search, bounds.cases(), REPAIRED_3, bounds.most_bad), across, summary))
+        pieces.append(Piece(partial(search, of_this_size, REPAIRED_3, bounds.most_bad), across, summary))
     pieces.append(Piece(extras.counterexamples, bounded))
     try:
         for piece, coverage in zip(pieces, results_of(_searched, pieces), strict=True):

@@ -516,17 +516,17 @@ class _DeadCodeRemover(ast.NodeTransformer):
             return None if self._facts.is_quiet(node.test) else ast.copy_location(ast.Expr(node.test), node)
         return node
 
-    def visit_Try(self, node: ast.Try) -> ast.AST:
-        self.generic_visit(node)
-        required = [node.body, *(handler.body for handler in node.handlers)]
-        for block in required if node.handlers else [*required, node.finalbody]:
-            if not block:
-                block.append(ast.copy_location(ast.Pass(), node))
+    def generic_visit(self, node: ast.AST) -> ast.AST:
+        """Visit a node's children, and fill each block that may not stay empty."""
+        super().generic_visit(node)
+        if getattr(node, "body", None) == []:
+            node.body = [ast.copy_location(ast.Pass(), node)]  # type: ignore[attr-defined]  # it has a body
+        if isinstance(node, ast.Try) and not node.handlers and not node.finalbody:
+            node.finalbody = [ast.copy_location(ast.Pass(), node)]
         return node
 
     def visit_For(self, node: ast.For) -> ast.AST | None:
         self.generic_visit(node)
-        node.body = node.body or [ast.copy_location(ast.Pass(), node)]
         return None if isinstance(node.iter, ast.Tuple) and not node.iter.elts else node
 
     def visit_AsyncFor(self, node: ast.AsyncFor) -> ast.AST | None:
@@ -534,9 +534,7 @@ class _DeadCodeRemover(ast.NodeTransformer):
             case ast.AsyncFor(target=ast.Tuple(elts=elts), iter=ast.Call(args=[_, ast.Name(id=step), *_])):
                 if step in self._unused_parts and self._unused_parts[step] is None:
                     elts[1] = ast.copy_location(ast.Name("_", ast.Store()), elts[1])
-        self.generic_visit(node)
-        node.body = node.body or [ast.copy_location(ast.Pass(), node)]
-        return node
+        return self.generic_visit(node)
 
 
 def _assignment_counts(function: ast.AST) -> Counter[str]:
