@@ -17,12 +17,13 @@ from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_proofs.original.operations.search import Case, Coverage, Script, World, search
+from hammer2_proofs.original.operations.search import Case, Coverage, Script, World, cases, search
 from hammer2_proofs.original.operations.sequences import FIRST, SCAN_IS_SERVED, SECOND, Bounds
 from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, all_but
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, ClusterFlag, Error, Lookup
 
 THREE, SLAVE, SOFT, TWO_SOFT, _ = sequences.WORLDS
+MEMBERSHIP = "hammer2_cluster.original.membership"
 
 
 def first_failure(semantics, step, world, most_bad):
@@ -52,6 +53,20 @@ def test_each_repair_is_needed_within_the_bounds_of_the_standard_step(repair, st
 def test_a_refused_write_leaves_an_unfilled_block_that_only_the_marks_keep_from_a_reader():
     assert f"byte {UNFILLED}" in first_failure(REPAIRED_2, "edit", SLAVE, 2).message
     assert first_failure(REPAIRED_3, "edit", SLAVE, 2) is None
+
+
+@pytest.mark.slow
+def test_a_failed_soft_master_must_be_reported_although_the_members_that_leave_with_it_need_not_be():
+    world = "a soft master and a master"
+    deletions = cases({"delete": PROGRAMS["delete"]}, {world: WORLDS[world]})
+    assert not list(search(deletions, REPAIRED_3, 1, Coverage()))
+    leave_with_the_others = "[i for i in failed if not cluster.array[i].owes and i not in soft_masters(cluster)]"
+    with injected(
+        Edit(f"{MEMBERSHIP}:settle_write", "[i for i in failed if not cluster.array[i].owes]", leave_with_the_others),
+        Edit(f"{MEMBERSHIP}:release", "is_known or chain.error", "is_known"),
+    ):
+        failure = next(search(deletions, REPAIRED_3, 1, Coverage()))
+    assert failure.rule == "A member that leaves a cluster is reported for resynchronization"
 
 
 def edit_after_a_read_error_and_look_again():
