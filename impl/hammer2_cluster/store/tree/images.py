@@ -198,6 +198,8 @@ def retire_image(path: Path, open_image: Callable[[Path], Device] = _observed) -
             continue
         if not old.is_owned():
             _warn_of_kept(old.path, "the store has no record of setting it aside")
+        elif _header_at(old.path, open_image) and not _header_at(path, open_image):
+            _warn_of_kept(old.path, "its successor cannot be read")
         elif _is_forgotten(old.path, path, open_image):
             _warn_of_kept(old.path, "it holds changes that the store lacks")
             with tolerate(OSError):

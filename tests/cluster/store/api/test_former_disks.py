@@ -11,8 +11,13 @@ from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
 from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.restores import TOO_OLD
+from hammer2_cluster.store.replication.failure.restores import TOO_OLD, examine, too_old
 from hammer2_cluster.store.tree import ancestry
+from hammer2_cluster.store.tree.chains import at_once
+from hammer2_cluster.store.tree.images import newest_header
+from hammer2_cluster.store.tree.lineage import read_receipt
+from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.store.tree.volume_header import NO_ANCESTRY
 from hammer2_proofs.store.stateful.simulator.contents import first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment
 from hammer2_spec.vocabulary import PfsType
@@ -76,6 +81,21 @@ def test_no_rotation_of_disks_stops_the_store(follower, seeds):
                     if random.random() < 0.3:
                         cluster.resync()
                     assert cluster.status().writable
+
+
+def history_of(disk, *, is_master):
+    header = newest_header(disk)
+    receipt = at_once(read_receipt(Volume(disk, header)))
+    return ancestry.History.of(header, header.mirror_tid, receipt, is_master=is_master)
+
+
+def test_a_former_disk_is_left_out_if_only_an_older_master_has_the_evidence():
+    disks, former = with_former_disk(PfsType.SLAVE)
+    older = history_of(disks[1], is_master=True)
+    newest = older._replace(tid=older.tid + 1, ancestry=NO_ANCESTRY)  # as after a write of a release up to 0.8.0
+    histories = {0: newest, 1: older, 3: history_of(former, is_master=False)}
+    examine(histories)
+    assert too_old(histories, ()) == [3]
 
 
 def test_a_master_of_that_age_is_refused():

@@ -197,6 +197,16 @@ def test_a_restore_during_a_replacement_spares_the_old_image(store):
     assert (extras(store), names_in(store / "1.img.old")) == (["1.img.old"], ["thesis"])
 
 
+def test_an_old_image_stays_until_its_successor_can_be_compared_with_it(store, monkeypatch, caplog):
+    begin_to_replace(store)
+    with monkeypatch.context() as patch:
+        refuse_to_open(patch, store / "1.img", errno.EIO)
+        retire_image(store / "1.img")
+    assert (extras(store), len(caplog.records)) == (["1.img.old", "1.img.old.owned"], 1)
+    resync(store)
+    assert not extras(store)
+
+
 def test_a_replacement_ends_where_a_lock_forbids_a_second_reader(store):
     def locked(path):
         raise DeviceError(f"{path}: Permission denied")

@@ -53,10 +53,11 @@ def overtaken(nodes: Mapping[int, History]) -> list[int]:
 
 def too_old(nodes: Mapping[int, History], strays: Collection[int]) -> list[int]:
     """Return the nodes to leave out, because they may or may not have another history. They have no vote."""
+    compared = {number: history for number, history in nodes.items() if number not in strays}
     return [
         number
-        for number in overtaken(nodes)
-        if number not in strays and nodes[newest_of(nodes)].cannot_tell(number, nodes[number])
+        for number, held in compared.items()
+        if not held.is_master and any(version.cannot_tell(number, held) for version in compared.values())
     ]
 
 
