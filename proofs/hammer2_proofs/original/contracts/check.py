@@ -33,6 +33,7 @@ from hammer2_spec._compat import present_name
 os.environ["ICONTRACT_SLOW"] = "1"  # must precede the imports, to enable the costly contracts of small functions
 
 import icontract
+from crosshair.condition_parser import ConditionExpr
 from crosshair.core import Checkable, ClampedCheckable, ConditionCheckable
 from crosshair.core_and_libs import analyze_function
 from crosshair.fnutil import FunctionInfo
@@ -194,6 +195,14 @@ def declared_exceptions(function: Callable[..., Any]) -> frozenset[type[BaseExce
     return frozenset(known for known in exceptions() if known.__name__ in words)
 
 
+def _assumed(one: Target, preconditions: Sequence[ConditionExpr]) -> list[ConditionExpr]:
+    """Leave out each precondition with an error of its own, so that raising.py judges the calls that break it."""
+    groups = getattr(one.function, "__preconditions__", [])
+    if len(groups) != 1:  # CrossHair makes one condition of inherited alternatives
+        return [*preconditions]
+    return [condition for condition, contract in zip(preconditions, groups[0], strict=True) if contract.error is None]
+
+
 def checkables(one: Target, seconds: float, without_rule: list[str] | None = None) -> Iterator[Checkable]:
     """Yield a check for each postcondition or, without any, a check that the function returns.
 
@@ -216,6 +225,7 @@ def checkables(one: Target, seconds: float, without_rule: list[str] | None = Non
             documented = conditions.raises | declared_exceptions(one.function)
             inner.conditions = replace(
                 conditions,
+                pre=_assumed(one, conditions.pre),
                 fn=with_checked_exceptions(one.name, conditions.fn, documented, without_rule),
                 raises=frozenset({RaisedAsStated}),
                 sig=with_words(conditions.sig),
