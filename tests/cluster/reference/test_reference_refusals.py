@@ -70,7 +70,7 @@ def test_a_new_element_needs_modsync_even_if_it_was_unlocked(cluster, kind, offs
         directory.unlock()
 
 
-def test_a_snapshot_does_not_flush_an_unsynchronized_directory(cluster):
+def test_a_snapshot_does_not_excuse_an_edit_without_modsync(cluster):
     directory = cluster.lock_directory()
     directory.call(op.modify, directory.cluster, 0)
     directory.call(op.wdata, directory.cluster).data[9] = 1

@@ -396,7 +396,8 @@ def test_every_step_has_a_unique_name_and_a_budget() -> None:
     steps = (*known.STEPS, *known.DEEP_STEPS, known.LEDGER)
     for tier in (*known.STEPS, known.LEDGER), (*known.DEEP_STEPS, known.LEDGER):
         assert len({step.name for step in tier}) == len(tier)
-    assert all(step.cpu_budget > 0 for step in steps)
+    assert all(0 < step.cpu_budget <= 40 * 60 for step in steps)
+    assert sum(step.cpu_budget for step in known.level(deep=False, nightly=False)) <= 30 * 60  # CI runs these
 
 
 def test_stored_results_are_passes_of_steps_that_can_still_be_named() -> None:
