@@ -99,7 +99,8 @@ class Plan(NamedTuple):
         if self.infer:
             yield Restriction("the expected repairs are inferred from the answers", "--semantics auto")
         if self.baseline and "operations" in parts and not _uses_contracts(self, port):
-            yield Restriction("no operation was tested, because operations need the reference's resolve")
+            remedy = "the default mode, or --properties-only with exactly repaired-3 or repaired-2"
+            yield Restriction(f"no operation was tested, which needs {remedy}")
         if self.slots < default.slots and parts & {"resolve", "check", "collect"}:
             yield Restriction(f"all clusters only up to {counted(self.slots, 'member')}", f"--slots {self.slots}")
         if self.examples < default.examples and parts:

@@ -114,7 +114,7 @@ def semantics_option(default: str) -> Callable[[F], F]:
         type=SemanticsType(),
         metavar="original|repaired-3|+NAME,..",
         default=default,
-        show_default=True,
+        show_default="original" if default == "seed" else True,
         help="Repairs to apply. For none, say original (2015) or upstream (2020). For a port, "
         f"we recommend repaired-3 (2015) or repaired (2020). {SWITCHES_HELP}",
     )
