@@ -12,8 +12,9 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import history, mark_rules, sequences
 from hammer2_proofs.original.operations.caller import Caller
 from hammer2_proofs.original.operations.chain_model import EDITED, UNFILLED
-from hammer2_proofs.original.operations.client import Violation
+from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE
+from hammer2_proofs.original.operations.judge import LoggingRunner
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
@@ -79,6 +80,38 @@ def edit_after_a_read_error_and_look_again():
     state.open(shared=False)
     state.lookup(beg=1, nolock=False, stale=None)
     return state.child.focus.data[EDITED]
+
+
+def test_a_snapshot_may_fail_at_a_super_root_that_an_earlier_undo_has_left_unreadable():
+    state = OperationsMachine()
+    state.begin(seed=0, world="three masters", bad=0)
+    faults = {
+        "node 0: load #3": "wrong check code",
+        "node 1: load #2": "read error",
+        "node 2: delete": "write error on the parent",
+        "node 2: parent after a write error": "as after a failed modify",
+    }
+    state.with_faults(faults).edit_or_freeze_the_root(snapshot=True)
+    assert state.client.lock(state.top)
+    assert not state.client.snapshot(state.top)
+
+
+def test_an_unreadable_super_root_excuses_only_its_own_node():
+    def snapshot():
+        world = WORLDS["three masters"]
+        client = Client(world.specs, world.nmasters, REPAIRED_3, Script())
+        client.on = LoggingRunner(client.model, REPAIRED_3, client.model.notes)  # a costly contract would fail first
+        super_root = client.model.nodes[2].super_root
+        super_root.error = Error.IO
+        client.model.unwritten.add(super_root)
+        top = client.top()
+        return client.lock(top) and client.snapshot(top)
+
+    assert snapshot()
+    slots = "writable(on, cluster, under=super_root)"
+    skips_a_node = Edit("hammer2_cluster.original.writes:begin_snapshot", slots, f"{slots}[1:]")
+    with injected(skips_a_node), pytest.raises(Violation, match="where a quorum of nodes is fit"):
+        snapshot()
 
 
 def test_the_machine_has_the_rule(monkeypatch):
