@@ -138,8 +138,9 @@ class History:
     def _created(self, side: int, arguments: Mapping[str, Any], error: int, cluster: Cluster | None) -> None:
         """A new element has no expected byte until its first edit."""
         keys = _keys(arguments["key"], arguments["keybits"])
-        if arguments["supplied"] is not None:
-            self._attached(arguments["supplied"], keys, error)
+        if (supplied := arguments["supplied"]) is not None:
+            if supplied in self._elements:  # its side may be unmounted; a search that finds it is then reported
+                self._attached(supplied, keys, error)
             return
         element = Element(side, f"new element {len(self._values)}")
         self._values[element, "keys"] = [None, keys] if error else [keys]

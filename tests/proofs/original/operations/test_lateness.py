@@ -165,6 +165,12 @@ def test_a_load_before_the_first_vote_does_not_end_the_search_of_its_program():
     assert {0, first_vote, first_vote + 1} <= starts
 
 
+@pytest.mark.slow
+def test_an_element_of_a_lost_soft_master_can_be_offered_to_the_masters():
+    result = run("move under an older parent", "three masters and a soft master", "--deep")
+    assert result.exit_code == 0, result.output
+
+
 def test_a_pass_names_its_bounds_and_heuristics():
     result = run("copy", "four masters, and slaves behind and ahead")
     assert result.exit_code == 0
