@@ -114,6 +114,20 @@ def test_an_unreadable_super_root_excuses_only_its_own_node():
         snapshot()
 
 
+def snapshot_after_a_write_error_on_a_super_root(later_load):
+    state = OperationsMachine()
+    state.begin(seed=0, world="two super-roots", bad=0)
+    state.with_faults({"node 0: modify": "write error"}).edit_or_freeze_the_root(snapshot=False)
+    state.with_faults({"node 0: load after a write error #2": later_load}).edit_or_freeze_the_root(snapshot=True)
+
+
+def test_a_super_root_gets_no_mark_and_so_its_chain_layer_must_keep_a_write_error():
+    """The first run is wrong data that repaired-3 does not prevent. The judge must go on reporting it."""
+    with pytest.raises(Violation, match="own node's block table"):
+        snapshot_after_a_write_error_on_a_super_root("the unfilled block")
+    snapshot_after_a_write_error_on_a_super_root("read error")
+
+
 def test_the_machine_has_the_rule(monkeypatch):
     assert edit_after_a_read_error_and_look_again() == 1
     monkeypatch.setattr("hammer2_proofs.original.operations.machine.REPAIRED_3", REPAIRED_2)
