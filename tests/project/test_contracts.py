@@ -160,7 +160,7 @@ def test_crosshair_refutes_a_wrong_operation(tmp_path, name, before, after):
 @pytest.mark.parametrize(
     ("name", "before", "after", "reason"),
     [
-        ("data.wdata", 'ChainFlag.MODIFIED, "L1274"', '0, "L1274"', "L1274"),
+        ("data.wdata", "kkassert(accessors.modified(cluster),", "kkassert(accessors.modified(cluster) > 1,", "L1274"),
         ("life_cycle.wait", "tsleep(deref(cluster).focus,", "tsleep(None,", "must raise NullDereference"),
         ("data.rdata", "return focus_of(cluster)", "return cluster and cluster.focus", "must raise NullDereference"),
         ("locking.lock", "    cluster.flags |= ClusterFlag.LOCKED\n", "", "unlock requires a locked cluster"),

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original import votes
+from hammer2_cluster.original import accessors, votes
 from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
@@ -54,7 +54,8 @@ def wdata(cluster: Cluster | None) -> Chain:
         KernelAssert: L1274 if the focus is not MODIFIED.
         NullDereference: the cluster is NULL, or has no focus.
     """
-    kkassert(focus_of(cluster).flags & ChainFlag.MODIFIED, "L1274")
+    focus_of(cluster)  # a call without a focus ends here, and so breaks no precondition of the other accessors
+    kkassert(accessors.modified(cluster), "L1274")
     return rdata(cluster)
 
 
