@@ -173,6 +173,7 @@ RENAMED = {
 
 SPLIT = {
     "original.contracts": ["original._released_contracts"],
+    "original.locking": ["original.elements"],
     "original.lookups": ["original.matching"],
     "store.api._released_line": ["store.api.client.fair_lock"],
     "store.api.monitoring.health": ["core.timing"],

@@ -132,6 +132,8 @@ class ChainFlag(IntEnum):
 
 CHAIN_FLUSH_MASK: Final = 0x241
 """MODIFIED, UPDATE and ONFLUSH."""
+CHAIN_DAMAGED: Final = 0x40000000
+"""A flag that the original lacks. With marked_nodes, a failed write to a super-root or an element below it sets it."""
 
 
 class Error(IntEnum):

@@ -93,9 +93,21 @@ static slots_t soft_masters(const hammer2_cluster_t *cluster) {
     return members(cluster) & nodes_with(cluster, HAMMER2_PFSTYPE_SOFT_MASTER);
 }
 
+static hammer2_chain_t *owner_of(hammer2_chain_t *chain) {
+    while (chain->bref.type == HAMMER2_BREF_TYPE_INDIRECT && chain->parent)
+        chain = chain->parent;
+    return chain;
+}
+
+static int own_error(hammer2_chain_t *chain) {
+    if (!chain->error && owner_of(chain)->flags & HAMMER2_CHAIN_DAMAGED)
+        return HAMMER2_ERROR_INCOMPLETE;
+    return chain->error;
+}
+
 /* F47: the mark of a member's node counts as an error. */
 static int error_of(const hammer2_cluster_t *cluster, int slot) {
-    int error = member(cluster, slot)->error;
+    int error = own_error(member(cluster, slot));
 
     if (!error && cluster->pmp && contains(cluster->pmp->behind, slot))
         return HAMMER2_ERROR_INCOMPLETE;
@@ -144,12 +156,6 @@ static uint32_t access_of(const hammer2_cluster_t *cluster, int slot) {
     default:
         return 0;
     }
-}
-
-static hammer2_chain_t *owner_of(hammer2_chain_t *chain) {
-    while (chain->bref.type == HAMMER2_BREF_TYPE_INDIRECT && chain->parent)
-        chain = chain->parent;
-    return chain;
 }
 
 /* F11: indirect blocks differ between nodes, so they vote with their inode's tid. */
@@ -416,8 +422,8 @@ hammer2_cluster_t *hammer2_cluster_from_chain(hammer2_chain_t *chain) {
     cluster->array[0].chain = chain;
     cluster->focus = chain;
     cluster->ddflag = chain->bref.type == HAMMER2_BREF_TYPE_INODE;
-    cluster->error = chain->error;
-    cluster->flags = HAMMER2_CLUSTER_LOCKED | ALL_SYNCED | (chain->error ? 0 : HARD_ACCESS);
+    cluster->error = own_error(chain);
+    cluster->flags = HAMMER2_CLUSTER_LOCKED | ALL_SYNCED | (cluster->error ? 0 : HARD_ACCESS);
     return cluster;
 }
 
@@ -518,6 +524,12 @@ static void mark_group(hammer2_cluster_t *cluster, int master_role, int slave_ro
     cluster->pmp->behind |= unmarked & ((unmarked & took) ? ~took : touched);
 }
 
+/* F47: a super-root gets no mark, so a failed write there flags its element. */
+static void note_damage(hammer2_cluster_t *cluster, int slot, hammer2_chain_t *written) {
+    if (written->error && role_of(cluster, slot) == HAMMER2_PFSTYPE_SUPROOT)
+        owner_of(written)->flags |= HAMMER2_CHAIN_DAMAGED;
+}
+
 /* F47: a write stands if any master took it. Otherwise it has only damaged the nodes that it touched. */
 static void note_write(hammer2_cluster_t *cluster, slots_t took, slots_t touched) {
     if (!cluster->pmp)
@@ -553,6 +565,7 @@ int hammer2_cluster_modify(hammer2_trans_t *trans, hammer2_cluster_t *cluster, i
     KKASSERT(is_locked(cluster));
     FOR_EACH_SLOT(slot, slots) {
         hammer2_chain_modify(trans, member(cluster, slot), flags);
+        note_damage(cluster, slot, member(cluster, slot));
     }
     note_write(cluster, slots & ~with_chain_error(cluster, slots), slots);
     return end_write(cluster, granted);
@@ -581,6 +594,7 @@ int hammer2_cluster_resize(hammer2_trans_t *trans, hammer2_inode_t *ip, hammer2_
     FOR_EACH_SLOT(slot, slots) {
         if (member(cluster, slot)->parent == member(cparent, slot)) {
             hammer2_chain_resize(trans, ip, member(cparent, slot), member(cluster, slot), nradix, flags);
+            note_damage(cluster, slot, member(cluster, slot));
             touched |= only(slot);
         }
     }
@@ -635,6 +649,9 @@ int hammer2_cluster_modsync(hammer2_cluster_t *cluster) {
             took |= only(slot);
         else
             failed |= only(slot);
+    }
+    FOR_EACH_SLOT(slot, failed) {
+        note_damage(cluster, slot, member(cluster, slot));
     }
     note_write(cluster, took, took | with_chain_error(cluster, failed));
     remove_failed(cluster, 0, failed);
@@ -908,6 +925,7 @@ static slots_t undo_creation(hammer2_trans_t *trans, hammer2_cluster_t *cluster,
         if (!above)
             continue;
         hammer2_chain_delete(trans, above, chain, flags);
+        note_damage(cluster, slot, above);
         if (!chain->parent && !above->error)
             undone |= only(slot);
     }
@@ -938,6 +956,7 @@ int hammer2_cluster_create(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
         if (hammer2_chain_create(trans, &cparent->array[slot].chain, &cluster->array[slot].chain, cparent->pmp, key,
                                  keybits, type, bytes, flags))
             failed |= only(slot);
+        note_damage(cparent, slot, member(cparent, slot));
         follow_slot(cparent, slot, directory);
     }
     cluster->focus = member(cluster, focus_slot(cparent));
@@ -981,6 +1000,7 @@ int hammer2_cluster_rename(hammer2_trans_t *trans, hammer2_blockref_t *new_key, 
             own.keybits = new_key->keybits;
         }
         hammer2_chain_rename(trans, new_key ? &own : NULL, &cparent->array[slot].chain, chain, flags);
+        note_damage(cparent, slot, member(cparent, slot));
         if (chain->parent != member(cparent, slot)) /* F27: the chain layer reports nothing */
             failed |= only(slot);
         follow_slot(cparent, slot, directory);
@@ -1011,6 +1031,7 @@ int hammer2_cluster_delete(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
                     (void *)chain->parent, (void *)directory);
         } else if (contains(parents, slot)) {
             hammer2_chain_delete(trans, directory, chain, flags);
+            note_damage(cparent, slot, directory);
             if (directory->error)
                 damaged |= only(slot);
             else if (!chain->parent)
@@ -1067,6 +1088,7 @@ static void destroy_root(hammer2_trans_t *trans, hammer2_cluster_t *root) {
 
     FOR_EACH_SLOT(slot, trusted(above)) {
         hammer2_chain_delete(trans, member(above, slot), member(root, slot), HAMMER2_DELETE_PERMANENT);
+        note_damage(above, slot, member(above, slot));
     }
     hammer2_cluster_unlock(above);
 }

@@ -14,6 +14,7 @@ from hammer2_cluster.original.contracts import (
     operation,
     requires_a_focus,
 )
+from hammer2_cluster.original.elements import own_error
 from hammer2_cluster.original.locking import error_of, focus_of
 from hammer2_cluster.original.membership import writable_at_once
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
@@ -41,7 +42,7 @@ def _change_chains(cluster: Cluster, slots: Iterable[int], change: Callable[[Cha
 
 def _change_flags(cluster: Cluster, added: int, removed: int, semantics: Semantics) -> None:
     def change(chain: Chain) -> None:
-        if not (semantics.isolated_errors and chain.error):
+        if not (semantics.isolated_errors and own_error(semantics, chain)):
             chain.flags = chain.flags & ~removed | added
 
     marked = cluster.pmp.behind if semantics.isolated_errors and semantics.marked_nodes and cluster.pmp else ()

@@ -4,7 +4,8 @@ The chain layer would ascend on one node while the client holds blocks on the ot
 """
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.original.locking import inode_of, resolve
+from hammer2_cluster.original.elements import inode_of
+from hammer2_cluster.original.locking import resolve
 from hammer2_cluster.original.membership import carry, follow, readable, remove
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.original.runner import Runner

@@ -110,10 +110,11 @@ def lock_order_contracts() -> Callable[[Function], Function]:
 
 
 def mark_contracts(rule: Callable[..., bool]) -> Callable[[Function], Function]:
-    """Ensure one of the rules in ``marks``."""
+    """Ensure one of the rules in ``marks``, and the rule for super-roots."""
     return _all_of(
         snapshot(marks.marks, name="marks", needs=IDEAL_MARKS, costly=True),
         ensure(rule, needs=IDEAL_MARKS, costly=True),
+        ensure(marks.a_failed_write_to_a_super_root_flags_its_element, needs=IDEAL_MARKS, costly=True),
     )
 
 

@@ -3,6 +3,7 @@
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import SEQUENTIAL, operation
+from hammer2_cluster.original.elements import own_error
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original import cluster_rules as rules
@@ -43,8 +44,8 @@ def from_chain(on: Runner, chain: Chain | None) -> Cluster:
     )
     if on.semantics.known_ddflag:
         cluster.ddflag = int(deref(chain).bref.type == BrefType.INODE)
-    if on.semantics.reported_chain and deref(chain).error:
-        cluster.error = deref(chain).error
+    if on.semantics.reported_chain and (error := own_error(on.semantics, deref(chain))):
+        cluster.error = error
         cluster.flags &= ~(CLUSTER_RDOK | CLUSTER_WROK)
     return cluster
 

@@ -3,6 +3,7 @@
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelAssert, deref, kkassert
 from hammer2_cluster.original.contracts import IDEAL, SEQUENTIAL, operation
+from hammer2_cluster.original.elements import inode_of, own_error
 from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.resolve import resolve as decide
@@ -15,18 +16,6 @@ from hammer2_spec.original.effects import locking as effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error, PfsType, Resolve
-
-KEY_BITS = 64
-"""Bits in a key, and therefore the maximum nesting depth of block tables."""
-
-
-def inode_of(chain: Chain) -> Chain:
-    """Return the inode above a block table, or the chain itself if it is not a block table."""
-    for _ in range(KEY_BITS):  # bounded, because a recorded trace may contain a cycle of parents
-        if chain.bref.type != BrefType.INDIRECT or chain.parent is None:
-            break
-        chain = chain.parent
-    return chain
 
 
 @ensure(effects.only_a_block_table_votes_with_another_tid, costly=True)
@@ -61,7 +50,7 @@ def error_of(semantics: Semantics, cluster: Cluster, i: int, chain: Chain) -> in
     """Return the error of a chain on the node of member i. With marked_nodes, the node's mark counts as one."""
     if semantics.marked_nodes and not chain.error and cluster.pmp is not None and i in cluster.pmp.behind:
         return Error.INCOMPLETE
-    return chain.error
+    return own_error(semantics, chain)
 
 
 def slot_for(on: Runner, cluster: Cluster, i: int, chain: Chain) -> Slot:

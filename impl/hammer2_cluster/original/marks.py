@@ -9,8 +9,11 @@ from enum import Enum, auto
 from typing import Final
 
 from hammer2_cluster.original import votes
-from hammer2_cluster.original.objects import Cluster, Pfs
+from hammer2_cluster.original.elements import inode_of
+from hammer2_cluster.original.locking import type_of
+from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.runner import Runner, Step, wait_for
+from hammer2_spec.vocabulary import CHAIN_DAMAGED, PfsType
 
 
 class Effect(Enum):
@@ -96,6 +99,16 @@ class Progress:
             await wait_for(
                 self._on.ask(self._cluster, step, slots=sorted(slots), even_empty=True, until=lambda _: True)
             )
+
+
+def note_damage(on: Runner, cluster: Cluster, slot: int, written: Chain | None) -> None:
+    """After a write in a cluster of super-roots, flag the element if the chain has failed. Runs on the node.
+
+    A super-root has no other copy, and may have no PFS to hold a mark. The flag of a block table goes on its inode,
+    because a search can pass through the table without stopping there.
+    """
+    if on.semantics.marked_nodes and written and written.error and type_of(cluster, slot) == PfsType.SUPROOT:
+        inode_of(written).flags |= CHAIN_DAMAGED
 
 
 def _has_an_error(cluster: Cluster | None, slot: int) -> bool:

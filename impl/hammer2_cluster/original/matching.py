@@ -5,7 +5,8 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import votes
-from hammer2_cluster.original.locking import error_of, inode_of, slot_for, tid_of, type_of
+from hammer2_cluster.original.elements import inode_of
+from hammer2_cluster.original.locking import error_of, slot_for, tid_of, type_of
 from hammer2_cluster.original.membership import SOFT_TYPES, follow_moved_parent, release, roster_of, view_of
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner

@@ -15,6 +15,7 @@ from hammer2_cluster.original.contracts import (
 )
 from hammer2_cluster.original.data import wdata
 from hammer2_cluster.original.locking import focus_of
+from hammer2_cluster.original.marks import note_damage
 from hammer2_cluster.original.membership import recheck, refusal, takes_writes
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner
@@ -84,6 +85,7 @@ async def resize(
             return False
         kkassert(parent is not None, "L638")
         await on.chains.resize(ip, deref(parent), chain, nradix, flags)
+        note_damage(on, cluster, i, chain)
         return True  # an error of the chain shows in the vote
 
     write = await begin_write_under(on, cparent, cluster)
@@ -165,6 +167,7 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
     async def modify_member(i: int) -> bool:
         chain = deref(cluster.array[i].chain)
         await on.chains.modify(chain, flags)
+        note_damage(on, cluster, i, chain)
         return not chain.error
 
     write = await begin_write(on, cluster)
@@ -180,6 +183,7 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
 @snapshot(effects.blocks, name="blocks", needs=ALL_REPAIRS, costly=True)
 @snapshot(effects.editable_members, name="able", needs=IDEAL, costly=True)
 @mark_contracts(marks.exactly_the_nodes_that_lack_the_edit_are_marked)
+@ensure(marks.a_super_root_without_data_for_the_edit_is_flagged, needs=IDEAL_MARKS, costly=True)
 @ensure(writing.a_write_fails_exactly_if_it_loses_its_access, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_has_the_edit_but_its_own_block_table_and_identity, needs=ALL_REPAIRS, costly=True)
 @ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
@@ -209,6 +213,7 @@ async def modsync(on: Runner, cluster: Cluster | None) -> int:
     async def copy_to_member(i: int) -> bool:
         scan = deref(cluster.array[i].chain)
         if on.semantics.tolerant_modsync and not _admit_to_the_edit(scan, edited):
+            note_damage(on, cluster, i, scan)
             return False
         kkassert(scan.flags & ChainFlag.MODIFIED, "L726")
         kkassert(edited.fits(scan), "L727")

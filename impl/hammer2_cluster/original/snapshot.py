@@ -8,6 +8,7 @@ from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
+    IDEAL_MARKS,
     SEQUENTIAL,
     lock_order_contracts,
     operation,
@@ -32,6 +33,7 @@ from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import detach
 from hammer2_cluster.original.writes import begin_snapshot, end_write, write_members
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.effects import marks
 from hammer2_spec.original.effects import snapshot as effects
 from hammer2_spec.original.effects.lookups import deciding_foci
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
@@ -60,6 +62,7 @@ class Ids(NamedTuple):
 @capture(effects.writable_roots, name="able", needs=IDEAL, costly=True)
 @capture(lambda on, ocluster: deciding_foci(on, ocluster), name="focus_slots", needs=IDEAL, costly=True)
 @lock_order_contracts()
+@ensure(marks.a_super_root_that_an_undo_damages_is_flagged, needs=IDEAL_MARKS, costly=True)
 @ensure(effects.the_source_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
 @ensure(effects.each_new_inode_is_unlocked, needs=IDEAL, costly=True)
 @ensure(effects.each_snapshot_is_modified_and_keeps_its_other_flags, needs=IDEAL, costly=True)

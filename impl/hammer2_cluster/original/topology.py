@@ -14,7 +14,7 @@ from hammer2_cluster.original.contracts import (
     write_contracts,
 )
 from hammer2_cluster.original.locking import resolve, unlock
-from hammer2_cluster.original.marks import Effect, Progress
+from hammer2_cluster.original.marks import Effect, Progress, note_damage
 from hammer2_cluster.original.membership import follow, recheck, refusal, takes_writes, writable
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.runner import Runner, wait_for
@@ -224,6 +224,7 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
         if reported and (i not in writable_parents or not takes_writes(parent)):
             return False
         await on.chains.delete(parent, chain, flags)
+        note_damage(on, cluster, i, parent)
         return chain.parent is None and takes_writes(parent)
 
     await write_members(on, write, delete_member, changes=cparent)
@@ -276,6 +277,7 @@ async def detach(
         above = chain.parent
         if above is not None:
             await on.chains.delete(above, chain, flags)
+            note_damage(on, cluster, i, above)
             if progress and chain.parent is None and not above.error:
                 progress.effects[i] = Effect.UNCHANGED
 

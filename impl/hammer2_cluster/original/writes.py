@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
 
 from hammer2_cluster.original import votes
-from hammer2_cluster.original.marks import Effect, Progress
+from hammer2_cluster.original.marks import Effect, Progress, note_damage
 from hammer2_cluster.original.membership import (
     carry,
     follow_moved_parent,
@@ -145,6 +145,7 @@ async def insert_members(
         async def insert(slot: int) -> bool:
             nonlocal error
             error = await step(slot)
+            note_damage(on, cparent, slot, cparent.array[slot].chain)
             return not error
 
         try:

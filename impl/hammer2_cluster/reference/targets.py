@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from hammer2_cluster.original.locking import inode_of
+from hammer2_cluster.original.elements import inode_of
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import content_of, flushed_table_of, has_elements

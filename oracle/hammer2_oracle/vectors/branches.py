@@ -52,7 +52,7 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
         ("writes", "        if progress:", False): NOT_CANCELLED,
         ("snapshot", "while True:", False): "the condition is constant",
         ("snapshot", "if not must_vote_again:", False): NO_LATE_NODE,
-        ("locking", "for _ in range(KEY_BITS):", False): "block tables form no cycle",
+        ("elements", "for _ in range(KEY_BITS):", False): "block tables form no cycle",
         ("modifying", 'raise KernelPanic("illegal_node_type")', True): ONLY_INODES_AND_DATA,
         ("modifying", 'raise KernelPanic("unknown_node_type")', True): ONLY_INODES_AND_DATA,
         (

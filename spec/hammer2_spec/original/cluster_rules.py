@@ -9,10 +9,13 @@ slots, of which the first ``nchains`` are in use. ``owes`` counts the replies th
 # ruff: noqa: D102 - the fields mean what they mean in hammer2_cluster.original.objects
 
 from collections.abc import Collection, Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ChainFlag, ClusterFlag
+from hammer2_spec.vocabulary import CHAIN_DAMAGED, CLUSTER_RDOK, CLUSTER_WROK, BrefType, ChainFlag, ClusterFlag, Error
+
+_MAX_DEPTH: Final = 64
+"""Block tables nest at most once for each bit of a key."""
 
 
 class BlockrefView(Protocol):
@@ -125,10 +128,21 @@ def marked_slots(semantics: Semantics, cluster: ClusterView) -> Collection[int]:
     return cluster.pmp.behind if semantics.marked_nodes and cluster.pmp is not None else ()
 
 
+def is_damaged(semantics: Semantics, chain: ChainView) -> bool:
+    """Return whether the chain's element has the flag of a failed write."""
+    return semantics.marked_nodes and owner_of(chain).flags & CHAIN_DAMAGED != 0
+
+
+def own_error(semantics: Semantics, chain: ChainView) -> int:
+    """Return a chain's error. Damage counts as the error INCOMPLETE of a chain without another one."""
+    return chain.error or (Error.INCOMPLETE if is_damaged(semantics, chain) else 0)
+
+
 def sound_members(semantics: Semantics, cluster: ClusterView) -> dict[int, ChainView]:
     """Return the members that have neither an error nor a mark."""
     marked = marked_slots(semantics, cluster)
-    return {slot: chain for slot, chain in members_of(cluster).items() if chain.error == 0 and slot not in marked}
+    members = members_of(cluster).items()
+    return {slot: chain for slot, chain in members if own_error(semantics, chain) == 0 and slot not in marked}
 
 
 def focus_of(cluster: ClusterView) -> ChainView | None:
@@ -138,7 +152,9 @@ def focus_of(cluster: ClusterView) -> ChainView | None:
 
 def owner_of(chain: ChainView) -> ChainView:
     """Return the inode above a block table, and any other chain itself."""
-    while chain.bref.type == BrefType.INDIRECT and chain.parent is not None:
+    for _ in range(_MAX_DEPTH):  # bounded, because a recorded trace may contain a cycle of parents
+        if chain.bref.type != BrefType.INDIRECT or chain.parent is None:
+            break
         chain = chain.parent
     return chain
 

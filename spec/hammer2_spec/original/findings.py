@@ -603,7 +603,8 @@ FINDINGS: dict[str, Finding] = {
             "The PFS has a set of marked nodes, and a mark counts as an error of the member until a resync. If any "
             "unmarked master holds a write, accepted or refused, every master and slave that lacks it is marked. "
             "Otherwise the nodes that it has damaged are. A soft write does the same among the soft members. A write "
-            "votes after it has marked, and a search votes on its parent again if any node is marked."
+            "votes after it has marked, and a search votes on its parent again if any node is marked. A super-root "
+            "has no other copy, so a failed write there flags the element, and that flag counts as an error too."
         ),
     ),
     "F48": Finding(

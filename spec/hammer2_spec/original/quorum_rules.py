@@ -13,8 +13,10 @@ from hammer2_spec.original.cluster_rules import (
     ClusterView,
     RunnerView,
     focus_of,
+    is_damaged,
     marked_slots,
     members_of,
+    owner_of,
     sound_members,
 )
 from hammer2_spec.original.decision import properties
@@ -187,7 +189,8 @@ def readable_among(
     flags: int | None = None,
 ) -> set[int]:
     """Return the readable slots if the cluster had these chains, with errors in ``failed``. No flags: after a vote."""
-    unsound = {*failed, *marked_slots(on.semantics, cluster)}
+    damaged = [slot for slot, chain in chains.items() if is_damaged(on.semantics, chain)]
+    unsound = {*failed, *damaged, *marked_slots(on.semantics, cluster)}
     members = tuple(
         (type_in(cluster, slot), voting_tid(on, chains[slot]), int(slot in unsound)) if slot in chains else None
         for slot in range(cluster.nchains)
@@ -251,8 +254,6 @@ def _written_state(chain: ChainView | None) -> object:
 
 _ACCESS: Final = int(CLUSTER_RDOK | CLUSTER_WROK)
 _INDIRECT: Final = int(BrefType.INDIRECT)
-_MAX_DEPTH: Final = 64
-"""Block tables nest at most once for each bit of a key."""
 
 _Members = tuple[tuple[int, int, int] | None, ...]
 """The type, tid and error in each slot."""
@@ -315,7 +316,8 @@ def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:
         if first_tid is None:
             first_tid = tid
         pfs_type = PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[slot]
-        members.append((pfs_type, tid - first_tid, chain.error or (Error.INCOMPLETE if slot in marked else 0)))
+        is_marked = slot in marked or is_damaged(on.semantics, chain)
+        members.append((pfs_type, tid - first_tid, chain.error or (Error.INCOMPLETE if is_marked else 0)))
     return tuple(members)
 
 
@@ -330,10 +332,8 @@ def _focus_of(cluster: ClusterView) -> int | None:
 
 def voting_tid(on: RunnerView, chain: ChainView) -> int:
     """Return the tid that a chain votes with. With inode_tids, that of a block table is that of its inode."""
-    depth = 0
-    while on.semantics.inode_tids and chain.bref.type == _INDIRECT and chain.parent and depth < _MAX_DEPTH:
-        chain = chain.parent
-        depth += 1
+    if on.semantics.inode_tids:
+        chain = owner_of(chain)
     return chain.bref.mirror_tid
 
 

@@ -6,7 +6,7 @@ from errno import ENOSPC
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import contracts
-from hammer2_cluster.original.locking import inode_of
+from hammer2_cluster.original.elements import inode_of
 from hammer2_cluster.original.objects import Blockref, ClusterItem, Pfs
 from hammer2_cluster.store.device.device import FullError
 from hammer2_cluster.store.tree.blockref import last_key

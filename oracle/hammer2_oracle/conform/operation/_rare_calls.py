@@ -6,7 +6,17 @@ from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, needed
 from hammer2_oracle.conform.operation.calls import CALLS, Arguments
 from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults
 from hammer2_spec.original.cluster_rules import chains_of
-from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, Error, Lookup, Modify, Resolve
+from hammer2_spec.vocabulary import (
+    CHAIN_DAMAGED,
+    INODE_BYTES,
+    KEY_MAX,
+    BrefType,
+    Error,
+    Lookup,
+    Modify,
+    PfsType,
+    Resolve,
+)
 
 
 def _set_marks(caller: Caller, *slots: int) -> None:
@@ -82,11 +92,9 @@ def resize_under_the_directory(caller: Caller) -> Arguments:
 
 def modsync_without_data(caller: Caller) -> Arguments:
     """Copy the edit of a focus that was marked meanwhile to members that may not be loaded."""
-    cluster = caller.lock(caller.roots(), Resolve.NEVER)
-    caller.do(modifying.modify, cluster, Modify.OPTDATA)
-    needed(needed(cluster.focus).data)[0] ^= 1
+    arguments = modsync_of_unloaded_roots(caller)
     _set_marks(caller, 0)
-    return (cluster,)
+    return arguments
 
 
 def load_without_a_focus(caller: Caller) -> Arguments:
@@ -134,3 +142,19 @@ def load_partly_in_memory(caller: Caller) -> Arguments:
     """Load a root of which another lock has loaded only one copy."""
     caller.locked_chain(caller.one_of(*caller.model.nodes[1:]).root)
     return caller.lock(caller.roots(), Resolve.NEVER), lambda _: None, object()
+
+
+def after_damage(operation: str, caller: Caller) -> Arguments:
+    """Flag one element that a cluster of super-roots can write, as a failed write does. Then take the usual steps."""
+    node = caller.one_of(*caller.model.nodes)
+    elements = [node.root, *node.elements()[:1]] if node.spec.type == PfsType.SUPROOT else [node.super_root]
+    caller.one_of(*elements).flags |= CHAIN_DAMAGED
+    return CALLS[operation].arguments(caller)
+
+
+def modsync_of_unloaded_roots(caller: Caller) -> Arguments:
+    """Copy an edit after a modify that was free to leave a member without data."""
+    cluster = caller.lock(caller.roots(), Resolve.NEVER)
+    caller.do(modifying.modify, cluster, Modify.OPTDATA)
+    needed(needed(cluster.focus).data)[0] ^= 1
+    return (cluster,)

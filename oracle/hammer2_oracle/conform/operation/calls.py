@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original.elements import inode_of
 from hammer2_cluster.original.modifying import INODE_OP_FLAGS, INODE_U
 from hammer2_cluster.original.objects import Cluster, Inode
 from hammer2_cluster.original.snapshot import snapshot
@@ -169,7 +170,7 @@ def _parent_and_element(caller: Caller, flags: int, *, may_be_uneven: bool = Fal
             caller.seek(parent, chains_of(element)[0].bref.key, flags & Lookup.SHARED)
     if caller.chance(0.15) and chains_of(parent):  # a node has missed another client's write to the directory
         _, member = caller.one_of(*parent.members())
-        missed = locking.inode_of(member).bref
+        missed = inode_of(member).bref
         missed.mirror_tid = max(0, missed.mirror_tid - 1)
         caller.do(locking.resolve, parent)
     return parent, element

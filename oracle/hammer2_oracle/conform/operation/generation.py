@@ -124,6 +124,19 @@ BESIDE_A_SLAVE: Final = (
 )
 """The settings that get a slave in a random slot."""
 SLAVE_PERIOD: Final = 16
+SUPER_ROOTS: Final = World((NodeSpec(type=PfsType.SUPROOT, indirect=True), NodeSpec(type=PfsType.SUPROOT)), 0)
+WITH_DAMAGE: Final = (
+    *(Setting(name, SUPER_ROOTS, during=Faults(0.5, "write error")) for name in ("modify", "modify_ip", "resize")),
+    Setting("modsync", SUPER_ROOTS, arguments=_rare_calls.modsync_of_unloaded_roots),
+    Setting("delete", SUPER_ROOTS, during=Faults(0.5, "write error on the parent")),
+    Setting("snapshot", World((NodeSpec(),) * 2, 2), during=Faults(0.6, "write error", "write error on the parent")),
+    *(
+        Setting(name, SUPER_ROOTS, arguments=partial(_rare_calls.after_damage, name))
+        for name in ("from_chain", "lock", "lookup", "parent", "load_async", "set_chainflags")
+    ),
+    Setting("snapshot", THREE_MASTERS, arguments=partial(_rare_calls.after_damage, "snapshot")),
+)
+"""The rare settings that set or meet the flag CHAIN_DAMAGED."""
 
 
 def every_case() -> list[Case]:
@@ -149,6 +162,8 @@ def random_cases(
     streams = {name: _cases_of(name, semantics, seed) for name in CALLS if name in operations}
     is_version_3 = any(getattr(semantics, repair) for repair in VERSION_3_REPAIRS)
     rare = (*RARE_SETTINGS, *RARE_IN_VERSION_3) if is_version_3 else RARE_SETTINGS
+    if semantics.marked_nodes:
+        rare = (*rare, *WITH_DAMAGE)
     for example in range(examples):
         for name, stream in streams.items():
             weight = CALLS[name].weight

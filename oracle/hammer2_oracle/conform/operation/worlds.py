@@ -112,6 +112,8 @@ class Faults(NamedTuple):
     rate: float = 0
     only: str | None = None
     """The one answer to give at that rate. None allows all, and also lets nodes be away or overtaken."""
+    second: str | None = None
+    """A further such answer, to another question."""
 
     @property
     def rate_of_nodes(self) -> float:
@@ -134,11 +136,12 @@ class Answers:
         """Return one of the answers."""
         if question in AFTER_A_FAILED_WRITE:  # drawing a number would change the cases of the released sets
             return self._random.choice(answers) if self._has_marks else answers[0]
-        rate, only = self.faults
+        rate, only, second = self.faults
         is_faulty = self._random.random() < rate
         if question in HARMLESS or (is_faulty and only is None):
             return self._random.choice(answers)
-        return only if is_faulty and only is not None and only in answers else answers[0]
+        named = [answer for answer in answers if answer in (only, second)]
+        return named[0] if is_faulty and named else answers[0]
 
 
 class VariedModel(Model):

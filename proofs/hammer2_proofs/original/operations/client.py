@@ -333,6 +333,7 @@ class Client(Reader):
         old = [set(node.elements(node.super_root)) for node in self.model.nodes]
         write = self._about_to_write(cluster)
         able = self.needed(write.decides) if write.decides in DECIDING_ALONE else len(self.deciding(cluster))
+        damaged = sum(rules.is_damaged(self.on.semantics, node.super_root) for node, _ in self.deciding(cluster))
         known = len(self.model.chains)
         created = self.model.given["inode_create", "done"]
         contents = {
@@ -353,7 +354,7 @@ class Client(Reader):
         stuck = {chain for (chain,) in self.noted("not deleted")}
         self.demand(len(unlocked) == created, "Each new directory is unlocked once")
         if error:
-            self.check_refused(cluster, error, write._replace(able=min(able, write.able)))
+            self.check_refused(cluster, error, write._replace(able=min(able, write.able) - damaged))
             left = [replica.number for replica, chains in made if chains - stuck and not replica.super_root.error]
             self.demand(not left, "A snapshot that fails leaves nothing behind", f"on nodes {left}")
             taken = [chain for chain in self.model.chains[known:] if chain.flags & ChainFlag.DELETED]

@@ -4,7 +4,7 @@ The expected values are in a plain dictionary. They come from the world and from
 calls nothing in the implementation or the specification, and reads neither the PFS nor its marks.
 
 A client of soft members and a client of the masters each have their own *side* of the filesystem. A cluster stays on
-the side of the root from which it was found. Super-roots are separate devices, so no rule connects their contents.
+the side of the root from which it was found. Super-roots are separate devices, so the rule follows only a single one.
 """
 
 from collections import Counter
@@ -55,12 +55,12 @@ class History:
         types = [self._model.types[node.number] for node in nodes]
         precedence = PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT
         side = next((role for role in precedence if role in types), PfsType.MASTER)
-        if side == PfsType.SUPROOT:
+        if side == PfsType.SUPROOT and len(self._model.nodes) > 1:
             return
         self._elements[root] = Element(side, _ROOT)
         if (Element(side, _ROOT), "size") in self._values:
             return
-        holders = [node for node in self._model.nodes if node.spec.type == side]
+        holders = [node for node in self._model.nodes if self._model.types[node.number] == side]
         copies = Counter[tuple[str, str, Hashable]]()
         for node in holders:
             for chain in (node.root, *node.elements()):

@@ -26,7 +26,7 @@ from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.operations._released_methods import ReleasedMethods
-from hammer2_proofs.original.operations.chain_model import QUESTIONS, Answered, Chooser, Misuse, Model, Node, NodeSpec
+from hammer2_proofs.original.operations.chain_model import QUESTIONS, Chooser, Misuse, Model, Node, NodeSpec
 from hammer2_proofs.original.operations.frame_rules import Frame
 from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE, History
 from hammer2_proofs.original.operations.mark_rules import MarkRules
@@ -55,15 +55,6 @@ _VOTING: Final = (
     "delete",
     "snapshot",
 )
-
-
-def _still_failing(answered: Sequence[Answered]) -> set[int]:
-    """Return the nodes whose only fault in a call is the read error that an earlier failed write has left.
-
-    That answer is the usual one, and a damaged super-root gets no mark, because it belongs to no PFS.
-    """
-    failing = {node for node, *answer in answered if answer == ["load after a write error", "read error"]}
-    return failing - {node for node, question, answer in answered if answer != QUESTIONS[question][0]}
 
 
 class Violation(AssertionError):
@@ -181,7 +172,7 @@ class Judge(ReleasedMethods):
         self.finds_tables = False
         """Whether the last search had MATCHIND, with which a block table counts as an element."""
         self.bad = 0
-        """The number of bad answers from the chain layer during the last operation, and of other failing nodes."""
+        """The number of bad answers from the chain layer during the last operation."""
 
     def top(self, nchains: int | None = None) -> Cluster:
         """Return the root directory's cluster, referenced and unlocked, with only ``nchains`` slots if given."""
@@ -222,8 +213,6 @@ class Judge(ReleasedMethods):
     def perform(self, operation: Callable[..., Any], *args: object) -> Any:  # noqa: ANN401 - whatever it returns
         """Run one operation, and check the common rules."""
         bad_before = self.bad_answers()
-        answered = len(self.model.answered)
-        marked = set() if self.model.pfs is None else {*self.model.pfs.behind}
         clusters = {*self.model.clusters}
         given = [arg for arg in args if is_cluster(arg)]
         members = [(cluster, [item.chain for item in cluster.array]) for cluster in given]
@@ -238,8 +227,7 @@ class Judge(ReleasedMethods):
             members = members[:1]
         for cluster, chains in members:
             self._check_departures_are_reported(cluster, chains)
-        still_failing = _still_failing(self.model.answered[answered:]) - marked
-        self.bad = self.bad_answers() - bad_before + len(still_failing)
+        self.bad = self.bad_answers() - bad_before
         results = result if isinstance(result, tuple) else (result,)
         returned = {cluster.id for cluster in results if is_cluster(cluster)}
         leaked = {*self.model.clusters} - clusters - returned

@@ -145,10 +145,11 @@ class Reader(Judge):
         inode = chain.bref.type == BrefType.INODE
         self.demand(bool(cluster.ddflag) == inode, "The flag ddflag says whether the elements are inodes")
         self.demand(cluster.pmp is chain.pmp, "from_chain makes a cluster of the chain's PFS")
-        self.demand(cluster.error == chain.error, "A cluster has an error exactly if its members cannot serve it")
+        error = rules.own_error(self.on.semantics, chain)
+        self.demand(cluster.error == error, "A cluster has an error exactly if its members cannot serve it")
         synced = ClusterFlag.LOCKED | ClusterFlag.MSYNCED | ClusterFlag.SSYNCED
         access = ClusterFlag.RDHARD | ClusterFlag.WRHARD
-        expected = synced if chain.error else synced | access
+        expected = synced if error else synced | access
         self.demand(cluster.flags == expected, "A cluster's flags say what its members allow", f"{cluster.flags:#x}")
         return cluster
 
@@ -463,12 +464,13 @@ class Reader(Judge):
         self, before: Mapping[int, Chain], cluster: Cluster, above: Cluster, follows: int | None
     ) -> bool:
         """Check that the parent's members are all one directory. Return False if it rightly reports no agreement."""
-        answers = votes_on_the_directory(before, rules.marked_slots(self.on.semantics, cluster))
+        answers = votes_on_the_directory(self.on, cluster, before)
         agreed = winning_slots(self.ideal, cluster, follows, answers)
         if not agreed:
             if self.verdict_on(above).error:
                 return True
-            self.demand(self.bad or self.model.moves, "Without concurrent moves, a quorum has one parent")
+            has_damage = any(rules.is_damaged(self.on.semantics, chain) for _, chain in above.members())
+            self.demand(self.bad or has_damage or self.model.moves, "Without concurrent moves, a quorum has one parent")
             self.demand(above.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
             self.obeys(rules.an_error_grants_no_access, above)
             return False

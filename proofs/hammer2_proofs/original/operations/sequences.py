@@ -34,6 +34,8 @@ WORLDS: Final = {
     ),
     "a soft slave and two soft masters": World((_node(PfsType.SOFT_SLAVE), *[_node(PfsType.SOFT_MASTER)] * 2), 1),
     "two masters": World((_node(), _node()), 2),
+    "a super-root": World((_node(PfsType.SUPROOT),), 0),
+    "no PFS and a block table": World((_node(indirect=True),), None),
 }
 """A renamed element has the size, the keybits and the tid of the one that it replaces."""
 
@@ -256,9 +258,11 @@ class Bounds(NamedTuple):
         return [_WithoutContracts(name, every[name], world, WORLDS[world]) for world in self.worlds for name in every]
 
 
+_ONE_DEVICE: Final = ("a super-root", "no PFS and a block table")
 QUICK: Final = (
-    Bounds(1, 1, worlds=tuple(name for name in WORLDS if name != "two masters")),
+    Bounds(1, 1, worlds=tuple(name for name in WORLDS if name not in ("two masters", *_ONE_DEVICE))),
     Bounds(1, 2, ("scan",), ("three masters",)),  # two bad blocks
     Bounds(1, 2, ("create",), ("two masters",)),  # a creation that cannot be undone
+    Bounds(1, 2, worlds=_ONE_DEVICE),  # a failed write, and a read of its block
 )
 FULL: Final = (Bounds(1, 2), Bounds(2, 1))

@@ -12,6 +12,7 @@ from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of, owner_of
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.effects.lock_order import waits
+from hammer2_spec.original.effects.marks import failed_chains
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, PfsType
 
 
@@ -95,6 +96,8 @@ class Observed(NamedTuple):
     new_clusters: Collection[ClusterView]
     chains: Mapping[ChainView, set[str]]
     """The fields that the operation has assigned itself."""
+    flagged: Collection[ChainView]
+    """The chains to which it has given CHAIN_DAMAGED, which counts as no assignment."""
     others: set[str]
 
     @property
@@ -130,6 +133,12 @@ def only_the_permitted_fields_of_chains_are_assigned(call: Observed) -> bool:
         if chain not in targets or not fields.issubset(call.frame.of_chains) or ("error" in fields and not chain.error):
             return False
     return True
+
+
+def only_an_element_whose_write_has_failed_is_flagged(call: Observed) -> bool:
+    """In a PFS the flag is needless, but harmless, because the node is marked too."""
+    failed = [*failed_chains(call.old), *(chain for chain, fields in call.chains.items() if "error" in fields)]
+    return set(call.flagged) <= {*failed, *map(owner_of, failed)}
 
 
 def only_a_write_changes_marks_or_inodes(call: Observed) -> bool:
@@ -238,6 +247,7 @@ RULES: Final = (
     every_cluster_is_well_formed,
     only_the_permitted_fields_of_clusters_change,
     only_the_permitted_fields_of_chains_are_assigned,
+    only_an_element_whose_write_has_failed_is_flagged,
     only_a_write_changes_marks_or_inodes,
     no_call_of_another_kind_is_made,
     only_writable_members_are_written,

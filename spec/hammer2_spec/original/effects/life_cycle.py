@@ -1,6 +1,6 @@
 """The effects of from_chain, ref, drop, wait and copy."""
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, chains_of, members_of
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of, own_error
 from hammer2_spec.original.effects.entry import Call, Old
 from hammer2_spec.vocabulary import BrefType, ClusterFlag
 
@@ -21,11 +21,12 @@ def the_chain_is_the_focus_and_the_only_member(chain: ChainView, result: Cluster
     return has_one_slot and result.focus is chain and result.pmp is chain.pmp and result.refs == 1
 
 
-def only_a_chain_without_an_error_gives_access(chain: ChainView, result: ClusterView) -> bool:
+def only_a_chain_without_an_error_gives_access(on: RunnerView, chain: ChainView, result: ClusterView) -> bool:
     """The cluster has the chain's error, and counts as synchronized."""
-    access = 0 if chain.error else ClusterFlag.RDHARD | ClusterFlag.WRHARD
+    error = own_error(on.semantics, chain)
+    access = 0 if error else ClusterFlag.RDHARD | ClusterFlag.WRHARD
     others = ClusterFlag.LOCKED | ClusterFlag.MSYNCED | ClusterFlag.SSYNCED
-    return result.error == chain.error and result.flags == access | others
+    return result.error == error and result.flags == access | others
 
 
 def ddflag_marks_an_inode(result: ClusterView) -> bool:

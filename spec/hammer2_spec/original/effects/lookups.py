@@ -383,10 +383,13 @@ def _directory_of(above: ChainView) -> Hashable:
     return None if above.bref.flags & BrefFlag.PFSROOT else element_of(above)  # a root's key differs between nodes
 
 
-def votes_on_the_directory(members: Mapping[int, ChainView], marked: Collection[int] = ()) -> dict[int, Hashable]:
+def votes_on_the_directory(
+    on: RunnerView, cluster: ClusterView, members: Mapping[int, ChainView]
+) -> dict[int, Hashable]:
     """Return the directory of each unmarked member that has a readable parent."""
-    parents = {slot: chain.parent for slot, chain in members.items() if slot not in marked}
-    return {slot: _directory_of(above) for slot, above in parents.items() if above is not None and not above.error}
+    marked = rules.marked_slots(on.semantics, cluster)
+    parents = {slot: chain.parent for slot, chain in members.items() if chain.parent is not None and slot not in marked}
+    return {slot: _directory_of(above) for slot, above in parents.items() if not rules.own_error(on.semantics, above)}
 
 
 def the_parent_is_the_agreed_directory(on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old) -> bool:
@@ -400,7 +403,7 @@ def _is_the_agreed_directory(
     on: RunnerView, cluster: ClusterView, result: ClusterView, before: Before, focus_slot: int | None
 ) -> bool:
     parents = {slot: chain.parent for slot, chain in before.members.items() if chain.parent is not None}
-    votes = votes_on_the_directory(before.members, rules.marked_slots(on.semantics, cluster))
+    votes = votes_on_the_directory(on, cluster, before.members)
     winners = winning_slots(on, cluster, focus_slot, votes)
     if not winners:
         return result.error != 0 and rules.an_error_grants_no_access(result) and members_of(cluster) == before.members

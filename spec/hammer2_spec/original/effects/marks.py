@@ -2,11 +2,12 @@
 
 from typing import Final
 
-from hammer2_spec.original.cluster_rules import ClusterView, RunnerView, marked_slots
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, is_damaged, marked_slots
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.effects.modifying import has_the_edit
 from hammer2_spec.original.effects.topology import Created
 from hammer2_spec.original.effects.writing import taking_slots
+from hammer2_spec.original.quorum_rules import type_in
 from hammer2_spec.vocabulary import PfsType
 
 _GROUPS: Final = ((PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE))
@@ -28,8 +29,13 @@ def _are_exact(cluster: ClusterView, took: set[int], damaged: set[int], old: Old
     return set(cluster.pmp.behind) == expected
 
 
+def failed_chains(old: Old) -> list[ChainView]:
+    """Return the chains that a call of the chain layer has failed to write."""
+    return [call.target for call in old.entry.calls("modify", "resize", "damaged parent") if call.has_failed]
+
+
 def _damaged_slots(cluster: ClusterView, old: Old) -> set[int]:
-    nodes = {call.target.hmp for call in old.entry.calls("modify", "resize", "damaged parent") if call.has_failed}
+    nodes = {chain.hmp for chain in failed_chains(old)}
     return {slot for slot, chain in old.entry.before[cluster].members.items() if chain.hmp in nodes}
 
 
@@ -59,3 +65,26 @@ def exactly_the_nodes_that_differ_after_a_creation_are_marked(cparent: ClusterVi
         return _are_exact(cparent, created.keys() - damaged, damaged, OLD)
     damaged |= {slot for slot, chain in created.items() if chain not in deletions or deletions[chain].has_failed}
     return _are_exact(cparent, set(), damaged, OLD)
+
+
+def a_failed_write_to_a_super_root_flags_its_element(on: RunnerView, OLD: Old) -> bool:
+    """No node is marked there, so only the flag keeps a later lock from reading the unfilled block."""
+    devices = {
+        chain.hmp
+        for cluster, before in OLD.entry.before.items()
+        for slot, chain in before.members.items()
+        if type_in(cluster, slot) == PfsType.SUPROOT
+    }
+    return all(is_damaged(on.semantics, chain) for chain in failed_chains(OLD) if chain.hmp in devices)
+
+
+def a_super_root_without_data_for_the_edit_is_flagged(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
+    """Its new storage stays unfilled."""
+    members = OLD.entry.before[cluster].members
+    failed = [slot for slot, chain in members.items() if chain.error and slot not in OLD.rejected]
+    return all(is_damaged(on.semantics, members[slot]) for slot in failed if type_in(cluster, slot) == PfsType.SUPROOT)
+
+
+def a_super_root_that_an_undo_damages_is_flagged(on: RunnerView, OLD: Old) -> bool:
+    """A later snapshot must not be entered in its unfilled block."""
+    return all(is_damaged(on.semantics, call.target) for call in OLD.entry.calls("damaged parent"))

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_damaged, members_of
 from hammer2_spec.original.effects import writing
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.effects.lookups import winning_slots
@@ -31,9 +31,14 @@ def is_a_root(ocluster: ClusterView) -> bool:
     return all(chain.bref.flags & BrefFlag.PFSROOT for chain in chains_of(ocluster))
 
 
+def _is_below_damage(on: RunnerView, root: ChainView) -> bool:
+    return root.parent is not None and is_damaged(on.semantics, root.parent)
+
+
 def writable_roots(on: RunnerView, ocluster: ClusterView) -> dict[int, ChainView]:
     """Return the members that must take the snapshot unless they fail."""
-    return writing.writable_members(on, ocluster) if is_a_root(ocluster) else {}
+    roots = writing.writable_members(on, ocluster) if is_a_root(ocluster) else {}
+    return {slot: root for slot, root in roots.items() if not _is_below_damage(on, root)}
 
 
 def _failed_nodes(old: Old) -> set[int | None]:
@@ -82,6 +87,7 @@ def exactly_the_writable_members_have_a_flushed_snapshot(
     """This holds on success. A node on which the snapshot has failed may stay, because its source is unchanged."""
     sources = {made.source for made in _snapshots(ocluster, OLD) if made.root.parent is not None}
     writable, failed = set(writing.writable_members(on, ocluster).values()), _failed_nodes(OLD)
+    failed |= {root.hmp for root in writable if _is_below_damage(on, root)}
     return result != 0 or (sources <= writable and all(chain.hmp in failed for chain in writable - sources))
 
 

@@ -14,6 +14,8 @@ from tests.support.paths import ROOT
 from tests.support.port_kit import InProcess
 
 NO_NOTE = ("note_write", "(lambda *_, **__: None)")
+NO_FLAG = ("note_damage", "(lambda *_: None)")
+IGNORED_FLAG = Edit("structures:own_error", "CHAIN_DAMAGED", "0")
 NO_VOTE = ("resolve(cparent, preferred=cparent.focus)", "pass")
 NO_HEED = ("heed_marks", "id")
 FALLBACK = ("remove_failed", "__import__('locking').remove_members")
@@ -21,6 +23,7 @@ REMOVE_UNREADABLE = "remove_members(below, cparent, [i for i, chain in cparent.m
 BUGS = {
     "modify": [
         Edit("writes:modify", *NO_NOTE),
+        Edit("writes:modify", *NO_FLAG),
         Edit("writes:modify", "without_errors(cluster, slots)", "slots"),
         Edit("marks:to_mark", "nodes - took", "touched - took"),
         Edit("marks:to_mark", "touched", "set()"),
@@ -32,6 +35,7 @@ BUGS = {
     ],
     "resize": [
         Edit("writes:resize", *NO_NOTE),
+        Edit("writes:resize", *NO_FLAG),
         Edit("writes:resize", *NO_VOTE),
         Edit("writes:resize", *FALLBACK),
         Edit("writes:resize", "without_errors(cluster, touched)", "touched"),
@@ -40,6 +44,7 @@ BUGS = {
     ],
     "modsync": [
         Edit("writes:modsync", *NO_NOTE),
+        Edit("writes:modsync", *NO_FLAG),
         Edit("writes:modsync", "slot not in failed", "True"),
         Edit("writes:modsync", "took + damaged", "took"),
         Edit("writes:modsync", "cluster.members().items()", "()"),
@@ -68,13 +73,16 @@ BUGS = {
     ],
     "delete": [
         Edit("topology:delete", *NO_NOTE),
+        Edit("topology:delete", *NO_FLAG),
         Edit("topology:delete", *FALLBACK),
         Edit("topology:delete", "slot not in failed", "True"),
         Edit("topology:delete", "chain.parent is None", "True"),
         Edit("marks:to_mark", "touched", "set()"),
         Edit("writes:remove_failed", "not cluster.soft_masters()", "failed"),
     ],
-    "snapshot": [Edit("snapshots:snapshot", *FALLBACK)],
+    "snapshot": [Edit("snapshots:snapshot", *FALLBACK), Edit("snapshots:destroy", *NO_FLAG), IGNORED_FLAG],
+    "from_chain": [IGNORED_FLAG],
+    "lock": [IGNORED_FLAG],
     "lookup": [
         Edit("lookups:lookup", *NO_HEED),
         Edit("vote:heed_marks", "not cluster.error", "True"),

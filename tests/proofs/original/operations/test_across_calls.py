@@ -21,9 +21,9 @@ from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, World, cases, search
 from hammer2_proofs.original.operations.sequences import FIRST, SCAN_IS_SERVED, SECOND, Bounds
 from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, all_but
-from hammer2_spec.vocabulary import KEY_MAX, BrefType, ClusterFlag, Error, Lookup
+from hammer2_spec.vocabulary import CHAIN_DAMAGED, KEY_MAX, BrefType, ClusterFlag, Error, Lookup
 
-THREE, SLAVE, SOFT, TWO_SOFT, _ = sequences.WORLDS
+THREE, SLAVE, SOFT, TWO_SOFT, _, SUPER_ROOT, NO_PFS = sequences.WORLDS
 MEMBERSHIP = "hammer2_cluster.original.membership"
 
 
@@ -96,14 +96,12 @@ def test_a_snapshot_may_fail_at_a_super_root_that_an_earlier_undo_has_left_unrea
     assert not state.client.snapshot(state.top)
 
 
-def test_an_unreadable_super_root_excuses_only_its_own_node():
+def test_a_damaged_super_root_excuses_only_its_own_node():
     def snapshot():
         world = WORLDS["three masters"]
         client = Client(world.specs, world.nmasters, REPAIRED_3, Script())
         client.on = LoggingRunner(client.model, REPAIRED_3, client.model.notes)  # a costly contract would fail first
-        super_root = client.model.nodes[2].super_root
-        super_root.error = Error.IO
-        client.model.unwritten.add(super_root)
+        client.model.nodes[2].super_root.flags |= CHAIN_DAMAGED
         top = client.top()
         return client.lock(top) and client.snapshot(top)
 
@@ -114,18 +112,21 @@ def test_an_unreadable_super_root_excuses_only_its_own_node():
         snapshot()
 
 
-def snapshot_after_a_write_error_on_a_super_root(later_load):
+def test_a_snapshot_copies_no_super_root_that_a_failed_write_has_left_unfilled():
     state = OperationsMachine()
     state.begin(seed=0, world="two super-roots", bad=0)
     state.with_faults({"node 0: modify": "write error"}).edit_or_freeze_the_root(snapshot=False)
-    state.with_faults({"node 0: load after a write error #2": later_load}).edit_or_freeze_the_root(snapshot=True)
+    state.with_faults({"node 0: load after a write error #2": "the unfilled block"})
+    state.edit_or_freeze_the_root(snapshot=True)
+    assert [len(state.client.model.snapshots_on(node)) for node in (0, 1)] == [0, 1]
 
 
-def test_a_super_root_gets_no_mark_and_so_its_chain_layer_must_keep_a_write_error():
-    """The first run is wrong data that repaired-3 does not prevent. The judge must go on reporting it."""
-    with pytest.raises(Violation, match="own node's block table"):
-        snapshot_after_a_write_error_on_a_super_root("the unfilled block")
-    snapshot_after_a_write_error_on_a_super_root("read error")
+@pytest.mark.parametrize("world", [SUPER_ROOT, NO_PFS])
+@pytest.mark.parametrize("step", ["edit", "edit the root", "resize"])
+def test_only_the_flag_keeps_the_unfilled_block_of_a_single_device_from_a_read(step, world):
+    assert first_failure(REPAIRED_3, step, world, 2) is None
+    with injected(Edit("hammer2_cluster.original.marks:note_damage", "CHAIN_DAMAGED", "0")):
+        assert f"has the byte {UNFILLED}" in str(first_failure(REPAIRED_3, step, world, 2))
 
 
 def test_the_machine_has_the_rule(monkeypatch):
@@ -305,14 +306,15 @@ class RandomSchedule:
         return self.rng.random() < 0.15
 
 
-LATE_WORLDS = [*sequences.WORLDS.values(), *(World(sequences.WORLDS[THREE].specs[:1] * n, n) for n in (3, 4, 5))]
+REPLICATED = [world for world in sequences.WORLDS.values() if len(world.specs) > 1]
+LATE_WORLDS = [*REPLICATED, *(World(sequences.WORLDS[THREE].specs[:1] * n, n) for n in (3, 4, 5))]
 THREE_STEPS = [*sequences.programs(3).items()]
 
 
-def random_late_run(seed):
+def random_late_run(seed, worlds=LATE_WORLDS):
     rng = random.Random(seed)
     name, program = rng.choice(THREE_STEPS)
-    run = LateRun(rng.choice(LATE_WORLDS), REPAIRED_3, RandomSchedule(rng))
+    run = LateRun(rng.choice(worlds), REPAIRED_3, RandomSchedule(rng))
     try:
         run.run_program(program)
     except Exception as error:
@@ -329,6 +331,12 @@ def random_late_run(seed):
 def test_the_rules_hold_in_random_sequences_with_late_nodes(runs):
     with_marks = sum(bool(random_late_run(seed).model.pfs.behind) for seed in range(runs))
     assert with_marks > runs / 2
+
+
+@pytest.mark.slow
+def test_the_rules_hold_in_random_sequences_with_a_late_super_root():
+    runs = [random_late_run(seed, [sequences.WORLDS[SUPER_ROOT], sequences.WORLDS[NO_PFS]]) for seed in range(150)]
+    assert any(chain.flags & CHAIN_DAMAGED for run in runs for chain in run.model.chains)
 
 
 # ---- threads
@@ -366,3 +374,18 @@ def test_the_rules_hold_if_another_thread_writes_during_a_write(position):
     case = replace(case, program=partial(two_threads, position))
     assert next(search([case], REPAIRED_3, 2, Coverage()), None) is None
     assert next(search([case], REPAIRED_2, 2, Coverage())).rule == READS_THE_LAST_WRITE
+
+
+def test_only_a_damaged_parent_excuses_super_roots_without_an_agreed_one():
+    def error_of_the_parent(flags):
+        world = WORLDS["two super-roots"]
+        client = Client(world.specs, world.nmasters, REPAIRED_3, Script())
+        top = client.top()
+        assert client.lock(top)
+        client.model.nodes[top.focus.hmp].super_root.flags |= flags
+        return client.parent(top).error
+
+    assert (error_of_the_parent(0), error_of_the_parent(CHAIN_DAMAGED)) == (0, Error.INCOMPLETE)
+    no_winner = Edit("hammer2_proofs.original.operations.reading:Reader._check_directories", "not agreed", "True")
+    with injected(no_winner), pytest.raises(Violation, match="a quorum has one parent"):
+        error_of_the_parent(0)

@@ -30,6 +30,7 @@ from hammer2_spec.original.effects import conservation, data, frames, writing
 from hammer2_spec.original.effects.entry import Entry, Old
 from hammer2_spec.original.quorum_rules import writable_slots
 from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.vocabulary import CHAIN_DAMAGED
 
 ENDS_NORMALLY: Final = "no assertion fails in a legal call"
 RIGHT_FORM: Final = "the result has the form of the protocol"
@@ -151,12 +152,17 @@ class Performance:
         # The model has the effects of the calls, so any further change of a chain is the port's own assignment.
         changes = changes_in(state, structs.replace(given, chains=look(model.chains).records()), ())
         assigned: dict[ChainView, set[str]] = {}
+        flagged = []
         for number, change in (changes.chains or {}).items():
             fields = {name for name, value in structs.asdict(change).items() if value is not UNSET}
+            if self.below.on.semantics.marked_nodes and change.flags == model.chains[number].flags | CHAIN_DAMAGED:
+                flagged.append(model.chains[number])
+                fields.remove("flags")
             if forbidden := sorted(fields.difference(frame.of_chains)):  # they might not even leave a tree
                 rule = _words_of(frames.only_the_permitted_fields_of_chains_are_assigned)
                 raise Broken(rule, f"{', '.join(forbidden)} of chain {number}")
-            assigned[model.chains[number]] = fields
+            if fields:
+                assigned[model.chains[number]] = fields
             self._edits[number] = change, model.chains[number].data
 
         stated = given.clusters | (state.clusters or {})
@@ -175,6 +181,7 @@ class Performance:
             clusters={cluster: self._changed_fields(cluster) for cluster in self._fields},
             new_clusters=[cluster for cluster in model.clusters.values() if cluster not in self._fields],
             chains=assigned,
+            flagged=flagged,
             others={name for name, change in (("marks", changes.behind), ("inodes", changes.inodes)) if change},
         )
 
