@@ -117,7 +117,7 @@ def pages() -> dict[Path, str]:
     counts: dict[str, object] = {
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
         r"\d+(?= further properties\]\(docs/reference/properties)": len(votes_properties.PROPERTIES),
-        r"\d+ of the \d+(?= at run time)": contracts_at_run_time(),
+        r"\d+ of the \d+(?= contracts at run time)": contracts_at_run_time(),
         r"[\d,]+(?=\srecorded\scalls)": f"{ORIGINAL_RECORDINGS:,}",
         r"\d+(?= defects\]\(docs/reference/findings/)": len(FINDINGS),
         r"\d+(?= defects\]\(docs/reference/sync-findings)": len(entries(sync.KIND, observed.KIND)),

@@ -963,7 +963,7 @@ int hammer2_cluster_create(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
 
     slots_t damaged = with_chain_error(cparent, slots);
     slots_t took = slots & ~failed & ~damaged;
-    int error = end_insertion(cparent, cluster, skipped, failed, granted);
+    int error = end_insertion(cparent, cluster, skipped, failed | damaged, granted);
 
     if (!error) { /* only now is it certain that the creation stands */
         note_write(cparent, took, took | damaged);
@@ -1010,7 +1010,7 @@ int hammer2_cluster_rename(hammer2_trans_t *trans, hammer2_blockref_t *new_key, 
     slots_t took = slots & ~failed & ~damaged;
 
     note_write(cluster, took, took | damaged);
-    return end_insertion(cparent, cluster, skipped, failed, granted);
+    return end_insertion(cparent, cluster, skipped, failed | damaged, granted);
 }
 
 int hammer2_cluster_delete(hammer2_trans_t *trans, hammer2_cluster_t *cparent, hammer2_cluster_t *cluster, int flags) {

@@ -107,9 +107,12 @@ class CallLog:
 
     # ---- modifying
 
-    def _note_damage(self, parent: Chain | None) -> None:
-        if parent is not None and parent.error:
-            self.calls.append(Call("damaged parent", parent, has_failed=True))
+    def _note_damage(self, parent: Chain | None) -> bool:
+        """Return whether the parent has failed. The change of its entries has then failed too."""
+        if parent is None or not parent.error:
+            return False
+        self.calls.append(Call("damaged parent", parent, has_failed=True))
+        return True
 
     async def create(
         self,
@@ -125,23 +128,22 @@ class CallLog:
         previous, supplied = parent.chain, item.chain
         error = await self._below.create(parent, item, pmp, key, keybits, type, bytes, flags)
         self._note_move(previous, parent)
-        self._note_damage(parent.chain)
+        has_failed = self._note_damage(parent.chain) or error != 0
         if supplied is None and item.chain is not None:
             self.gains.append((item.chain, 1, 1))
-        self.calls.append(Call("create", parent, (pmp, type, bytes, flags), error != 0, item.chain))
+        self.calls.append(Call("create", parent, (pmp, type, bytes, flags), has_failed, item.chain))
         return error
 
     async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:
         previous = parent.chain
         await self._below.rename(parent, chain, bref, flags)
         self._note_move(previous, parent)
-        self._note_damage(parent.chain)
-        self.calls.append(Call("rename", chain, (flags,), chain.parent is not parent.chain))
+        has_failed = self._note_damage(parent.chain) or chain.parent is not parent.chain
+        self.calls.append(Call("rename", chain, (flags,), has_failed))
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:
         await self._below.delete(parent, chain, flags)
-        has_failed = chain.parent is not None or parent is None or parent.error != 0
-        self._note_damage(parent)
+        has_failed = self._note_damage(parent) or chain.parent is not None or parent is None
         self.calls.append(Call("delete", chain, (flags,), has_failed))
 
     async def modify(self, chain: Chain, flags: int) -> None:

@@ -7,6 +7,7 @@ calls ``end_write``. Without repairs and late nodes, that is ``for (i = 0; i < n
 from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import votes
 from hammer2_cluster.original.marks import Effect, Progress, note_damage
 from hammer2_cluster.original.membership import (
@@ -146,6 +147,8 @@ async def insert_members(
             nonlocal error
             error = await step(slot)
             note_damage(on, cparent, slot, cparent.array[slot].chain)
+            if on.semantics.marked_nodes and checks_parent:  # an entry in a block that has failed is lost
+                error = error or deref(cparent.array[slot].chain).error
             return not error
 
         try:

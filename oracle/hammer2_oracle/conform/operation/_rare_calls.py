@@ -158,3 +158,10 @@ def modsync_of_unloaded_roots(caller: Caller) -> Arguments:
     caller.do(modifying.modify, cluster, Modify.OPTDATA)
     needed(needed(cluster.focus).data)[0] ^= 1
     return (cluster,)
+
+
+def lock_below_damage(caller: Caller) -> Arguments:
+    """Lock a block table whose inode has been flagged since the search."""
+    arguments = on_block_tables("lock", caller)
+    caller.model.nodes[0].root.flags |= CHAIN_DAMAGED
+    return arguments

@@ -134,6 +134,7 @@ WITH_DAMAGE: Final = (
         Setting(name, SUPER_ROOTS, arguments=partial(_rare_calls.after_damage, name))
         for name in ("from_chain", "lock", "lookup", "parent", "load_async", "set_chainflags")
     ),
+    Setting("lock", World(SUPER_ROOTS.specs[:1], 0), arguments=_rare_calls.lock_below_damage),
     Setting("snapshot", THREE_MASTERS, arguments=partial(_rare_calls.after_damage, "snapshot")),
 )
 """The rare settings that set or meet the flag CHAIN_DAMAGED."""

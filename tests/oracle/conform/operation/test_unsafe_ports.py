@@ -65,7 +65,7 @@ BUGS = {
     ],
     "rename": [
         Edit("topology:rename", *NO_NOTE),
-        Edit("topology:changed_by_insertion", "failed + damaged", "damaged"),
+        Edit("topology:changed_by_insertion", "slot not in failed", "slot not in damaged"),
         Edit("topology:changed_by_insertion", "took + damaged", "slots"),
         Edit(
             "topology:end_insertion", "remove_failed(below, cluster, failed)", f"{FALLBACK[1]}(below, cluster, failed)"
@@ -82,7 +82,7 @@ BUGS = {
     ],
     "snapshot": [Edit("snapshots:snapshot", *FALLBACK), Edit("snapshots:destroy", *NO_FLAG), IGNORED_FLAG],
     "from_chain": [IGNORED_FLAG],
-    "lock": [IGNORED_FLAG],
+    "lock": [IGNORED_FLAG, Edit("structures:own_error", "owner_of(chain)", "chain")],
     "lookup": [
         Edit("lookups:lookup", *NO_HEED),
         Edit("vote:heed_marks", "not cluster.error", "True"),

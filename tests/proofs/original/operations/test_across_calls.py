@@ -228,6 +228,28 @@ def test_a_refused_creation_marks_a_node_whose_directory_it_has_damaged(monkeypa
     assert client.model.pfs.behind == {1}
 
 
+@pytest.mark.parametrize("insertion", ["create", "rename"])
+@pytest.mark.parametrize("world", [SUPER_ROOT, THREE])
+def test_an_insertion_that_damages_its_directory_fails_on_that_node(insertion, world, monkeypatch):
+    client, directory = opened(sequences.WORLDS[world])
+    found, _ = client.lookup(directory, FIRST, FIRST)
+    assert client.delete(directory, found)
+    insert, root = getattr(client.model, insertion), client.model.nodes[0].root
+
+    async def damaging(parent, *arguments):
+        result = await insert(parent, *arguments)
+        root.error = Error.IO
+        return result
+
+    monkeypatch.setattr(client.model, insertion, damaging)
+    if insertion == "create":
+        error, _ = client.run(topology.create(client.on, None, directory, None, 9, 0, BrefType.DATA, 1024, 0))
+    else:
+        error = client.run(topology.rename(client.on, directory, found, 0, None))
+    expected = (Error.INCOMPLETE, CHAIN_DAMAGED, set()) if world == SUPER_ROOT else (0, 0, {0})
+    assert (error, root.flags & CHAIN_DAMAGED, client.model.pfs.behind) == expected
+
+
 # ---- late members
 
 
