@@ -134,6 +134,7 @@ def isunlinked(cluster: Cluster | None, semantics: Semantics = SEED) -> int:
 
 
 @snapshot(effects.chain_flags, name="flags")
+@snapshot(effects.counted_members, name="counted")
 @ensure(effects.each_member_gains_exactly_these_flags)
 def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
     """Set flags (unsigned 32-bit) on every present chain (L183-194).
@@ -152,6 +153,7 @@ def set_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
 
 
 @snapshot(effects.chain_flags, name="flags")
+@snapshot(effects.counted_members, name="counted")
 @ensure(effects.each_member_loses_exactly_these_flags)
 def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = SEED) -> None:
     """Clear flags (unsigned 32-bit) on every present chain (L196-207).
@@ -171,6 +173,7 @@ def clr_chainflags(cluster: Cluster | None, flags: int, semantics: Semantics = S
 
 @require(rules.is_referenced, "a referenced cluster")
 @snapshot(effects.chain_flags, name="flags", needs=SEQUENTIAL)
+@snapshot(lambda on, cluster: effects.counted_members(cluster, on.semantics), name="counted", needs=SEQUENTIAL)
 @ensure(effects.each_member_is_marked_for_the_flush, needs=SEQUENTIAL)
 @operation
 async def setflush(on: Runner, cluster: Cluster | None) -> None:

@@ -11,7 +11,7 @@ KEY_BITS = 64
 def inode_of(chain: Chain) -> Chain:
     """Return the inode above a block table, or the chain itself if it is not a block table."""
     for _ in range(KEY_BITS):  # bounded, because a recorded trace may contain a cycle of parents
-        if chain.bref.type != BrefType.INDIRECT or chain.parent is None:
+        if chain.parent is None or chain.bref.type != BrefType.INDIRECT:
             break
         chain = chain.parent
     return chain

@@ -153,7 +153,7 @@ def focus_of(cluster: ClusterView) -> ChainView | None:
 def owner_of(chain: ChainView) -> ChainView:
     """Return the inode above a block table, and any other chain itself."""
     for _ in range(_MAX_DEPTH):  # bounded, because a recorded trace may contain a cycle of parents
-        if chain.bref.type != BrefType.INDIRECT or chain.parent is None:
+        if chain.parent is None or chain.bref.type != BrefType.INDIRECT:
             break
         chain = chain.parent
     return chain

@@ -15,7 +15,7 @@ from tests.support.paths import ROOT
 RULES: dict[str, Callable[[Cluster], bool]] = {
     name: rule
     for name, rule in inspect.getmembers(cluster_rules, inspect.isfunction)
-    if inspect.signature(rule).return_annotation is bool
+    if inspect.signature(rule).return_annotation is bool and "cluster" in inspect.signature(rule).parameters
 }
 LOCKED, INODE, ACCESS = ClusterFlag.LOCKED, ClusterFlag.INODE, ClusterFlag.RDHARD | ClusterFlag.WRHARD
 NO_DATA, UNMODIFIED, UNLOCKED, SHARED = {"data": None}, {"flags": 0}, {"locks": 0}, {"refs": 2}

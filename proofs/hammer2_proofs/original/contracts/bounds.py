@@ -36,7 +36,7 @@ def statements(confirmed: Collection[str], masters: int = MEMBERS) -> list[str]:
             f"at most {MODSYNC_REFS}. The focus is none or in a slot, no chain is in two slots or beyond nchains, and "
             "members have no parent. Chains have no device and no PFS, and only modsync gets loaded data. Cache "
             "indexes are 0, and no read is in progress. Flag words have the defined bits and one more. "
-            "No node is marked."
+            "No node is marked, and no chain starts with CHAIN_DAMAGED."
         ),
         (
             "Fixed for resolve, lock, unlock, modify and modsync: the first three have repaired-3, and the writes have "

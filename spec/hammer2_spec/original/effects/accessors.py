@@ -61,23 +61,29 @@ def chain_flags(cluster: ClusterView | None) -> list[int]:
     return [] if cluster is None else [chain.flags for chain in chains_of(cluster)]
 
 
-def each_member_gains_exactly_these_flags(cluster: ClusterView, flags: int, semantics: Semantics, OLD: Old) -> bool:
-    """A member that does not count keeps its flags."""
-    members = zip(chains_of(cluster), OLD.flags, strict=True)
+def counted_members(cluster: ClusterView | None, semantics: Semantics) -> list[bool]:
+    """Return whether each member counts. A call that sets CHAIN_DAMAGED changes that."""
+    if cluster is None:
+        return []
     counted = _counted(cluster, semantics)
-    return all(chain.flags == (old | flags if chain in counted else old) for chain, old in members)
+    return [chain in counted for chain in chains_of(cluster)]
 
 
-def each_member_loses_exactly_these_flags(cluster: ClusterView, flags: int, semantics: Semantics, OLD: Old) -> bool:
+def each_member_gains_exactly_these_flags(cluster: ClusterView, flags: int, OLD: Old) -> bool:
     """A member that does not count keeps its flags."""
-    members = zip(chains_of(cluster), OLD.flags, strict=True)
-    counted = _counted(cluster, semantics)
-    return all(chain.flags == (old & ~flags if chain in counted else old) for chain, old in members)
+    members = zip(chains_of(cluster), OLD.flags, OLD.counted, strict=True)
+    return all(chain.flags == (old | flags if counts else old) for chain, old, counts in members)
 
 
-def each_member_is_marked_for_the_flush(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
+def each_member_loses_exactly_these_flags(cluster: ClusterView, flags: int, OLD: Old) -> bool:
     """A member that does not count keeps its flags."""
-    return each_member_gains_exactly_these_flags(cluster, ChainFlag.ONFLUSH, on.semantics, OLD)
+    members = zip(chains_of(cluster), OLD.flags, OLD.counted, strict=True)
+    return all(chain.flags == (old & ~flags if counts else old) for chain, old, counts in members)
+
+
+def each_member_is_marked_for_the_flush(cluster: ClusterView, OLD: Old) -> bool:
+    """A member that does not count keeps its flags."""
+    return each_member_gains_exactly_these_flags(cluster, ChainFlag.ONFLUSH, OLD)
 
 
 def methods(cluster: ClusterView) -> dict[int, int]:

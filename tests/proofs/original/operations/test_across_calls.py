@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from hammer2_cluster.original import topology
+from hammer2_cluster.original import accessors, topology
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import history, mark_rules, sequences
 from hammer2_proofs.original.operations.caller import Caller
@@ -411,3 +411,10 @@ def test_only_a_damaged_parent_excuses_super_roots_without_an_agreed_one():
     no_winner = Edit("hammer2_proofs.original.operations.reading:Reader._check_directories", "not agreed", "True")
     with injected(no_winner), pytest.raises(Violation, match="a quorum has one parent"):
         error_of_the_parent(0)
+
+
+def test_a_caller_can_flag_an_element_and_cannot_clear_the_flag():
+    client, directory = opened(sequences.WORLDS[SUPER_ROOT])
+    accessors.set_chainflags(directory, CHAIN_DAMAGED, REPAIRED_3)
+    accessors.clr_chainflags(directory, CHAIN_DAMAGED, REPAIRED_3)
+    assert not client.lock(client.top())
