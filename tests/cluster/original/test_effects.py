@@ -16,12 +16,14 @@ from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, explore
 from hammer2_proofs.original.interleavings.model.values import World
-from hammer2_proofs.original.operations.chain_model import Model
+from hammer2_proofs.original.operations.answers import NamedAnswers
+from hammer2_proofs.original.operations.chain_model import Model, NodeSpec
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Script
 from hammer2_spec.original.effects.entry import Entry
 from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, SEED
+from hammer2_spec.vocabulary import PfsType
 
 BUGS = read_bugs(Path(__file__).with_name("effect_bugs.toml"))
 PACKAGE = "hammer2_spec.original.effects."
@@ -131,3 +133,24 @@ def test_the_log_outlasts_the_entry_that_began_it():
     del outer, inner
     Entry(on)
     assert on.chains.calls == []
+
+
+def test_beside_a_super_root_exactly_the_masters_with_a_quorum_take_a_snapshot():
+    def snapshot(faults):
+        answers = NamedAnswers(0, 0, lambda: client.model.last_node)
+        client = Client((NodeSpec(PfsType.SUPROOT), NodeSpec(), NodeSpec(), NodeSpec(tid=4)), 3, REPAIRED_3, answers)
+        answers.name(faults)
+        root = client.top()
+        assert client.lock(root)
+        return client.run(operations.snapshot(client.on, root, "now"))
+
+    assert snapshot({"node 2: inode_create": "no space"}) == snapshot({"node 2: load #3": "read error"}) == 0
+    on_one = Edit("hammer2_cluster.original.writes:begin_snapshot", "writable(on, cluster, under=super_root)", "[0]")
+    with injected(on_one), pytest.raises(ViolationError, match="too few members take it"):
+        snapshot({})
+    rule = only("snapshot.exactly_the_writable_members_have_a_flushed_snapshot")
+    on_all = Edit(
+        "hammer2_cluster.original.writes:begin_snapshot", "writable(on, cluster, under=super_root)", "range(4)"
+    )
+    with rule, injected(on_all), pytest.raises(ViolationError, match="have a flushed snapshot"):
+        snapshot({})

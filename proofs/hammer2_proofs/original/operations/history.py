@@ -147,6 +147,7 @@ class History:
         self._values[element, "size"] = [arguments["bytes"]]
         if cluster is not None:
             self._elements[cluster], self._found_at[cluster] = element, keys
+            self._names.update({item.chain: element.name for item in cluster.array if item.chain and not item.owes})
 
     # ---- reads
 
@@ -197,7 +198,7 @@ class History:
                 self._saw(element, "keys", "is not found", is_outside)
 
     def _name_of(self, chain: Chain, elements: Sequence[Element]) -> str | None:
-        """A chain that was never read belongs to the newest element that may have its keys."""
+        """An unread chain of a late or refused creation belongs to the newest element that may have its keys."""
         keys = _keys(chain.bref.key, chain.bref.keybits)
         newest = [element.name for element in elements if keys in self._values[element, "keys"]][-1:]
         return self._names.get(chain, *newest)

@@ -46,6 +46,13 @@ def _failed_nodes(old: Old) -> set[int | None]:
     return nodes | {call.target for call in old.entry.calls("inode_create") if call.has_failed}
 
 
+def _readable_after_the_ascent(on: RunnerView, ocluster: ClusterView, old: Old) -> dict[int, ChainView]:
+    """This vote selects the nodes. Beside a super-root, the masters can lose their quorum before it or after it."""
+    members = old.entry.before[ocluster].members
+    unreadable = [slot for slot, chain in members.items() if chain.error]
+    return {slot: members[slot] for slot in quorum_rules.readable_among(on, ocluster, members, unreadable)}
+
+
 def hard_access_has_a_quorum_at_the_focus(on: RunnerView, ocluster: ClusterView) -> bool:
     """The rule of the quorum holds for the source."""
     return quorum_rules.hard_access_has_a_quorum_at_the_focus(on, ocluster)
@@ -71,7 +78,8 @@ def a_snapshot_fails_exactly_if_too_few_members_take_it(
         sources = [made.source for made in _snapshots(ocluster, OLD)]
         took = {slot for slot, chain in members_of(ocluster).items() if chain in sources}
         has_access = ocluster.flags & writing.granted_access(OLD) != 0
-        return has_access and sound <= took and quorum_rules.are_enough(on, ocluster, took)
+        required = sound.intersection(_readable_after_the_ascent(on, ocluster, OLD))
+        return has_access and required <= took and quorum_rules.are_enough(on, ocluster, took)
     is_possible = all(winning_slots(on, ocluster, focus, dict.fromkeys(sound)) for focus in OLD.focus_slots)
     return not is_possible and result == writing.error_of_a_refusal(ocluster)
 
@@ -88,7 +96,9 @@ def exactly_the_writable_members_have_a_flushed_snapshot(
     sources = {made.source for made in _snapshots(ocluster, OLD) if made.root.parent is not None}
     writable, failed = set(writing.writable_members(on, ocluster).values()), _failed_nodes(OLD)
     failed |= {root.hmp for root in writable if _is_below_damage(on, root)}
-    return result != 0 or (sources <= writable and all(chain.hmp in failed for chain in writable - sources))
+    selected = _readable_after_the_ascent(on, ocluster, OLD).items()
+    permitted = writable | {root for slot, root in selected if quorum_rules.type_in(ocluster, slot) == PfsType.MASTER}
+    return result != 0 or (sources <= permitted and all(chain.hmp in failed for chain in writable - sources))
 
 
 def each_snapshot_has_the_content_and_tid_of_its_own_node(ocluster: ClusterView, OLD: Old) -> bool:

@@ -418,3 +418,23 @@ def test_a_caller_can_flag_an_element_and_cannot_clear_the_flag():
     accessors.set_chainflags(directory, CHAIN_DAMAGED, REPAIRED_3)
     accessors.clr_chainflags(directory, CHAIN_DAMAGED, REPAIRED_3)
     assert not client.lock(client.top())
+
+
+def test_another_client_may_delete_two_unread_elements_of_one_key_but_no_third_may_vanish():
+    state = OperationsMachine()
+    state.begin(seed=0, world="a master", bad=0)
+    state.open(shared=False)
+
+    def create_and_lose(removed_by_others):
+        state.create(key=34)
+        chain = state.child.focus
+        state.close()
+        chain.parent = None
+        removed_by_others.add(chain)
+        state.open(shared=False)
+        state.lookup(beg=3, nolock=False, stale=None)
+
+    create_and_lose(state.client.model.removed_by_others)
+    create_and_lose(state.client.model.removed_by_others)
+    with pytest.raises(Violation, match="is not found, but its key must be 34"):
+        create_and_lose(set())
