@@ -154,3 +154,13 @@ def test_beside_a_super_root_exactly_the_masters_with_a_quorum_take_a_snapshot()
     )
     with rule, injected(on_all), pytest.raises(ViolationError, match="have a flushed snapshot"):
         snapshot({})
+
+
+def test_a_snapshot_chooses_a_new_focus_if_a_mark_has_cost_its_first_vote_the_quorum():
+    client = Client(WORLDS["three masters"].specs, 3, REPAIRED_3, Script([1]))
+    root = client.top()
+    assert client.lock(root)
+    assert root.focus.hmp == 1
+    client.model.pfs.behind.add(2)
+    assert client.run(operations.snapshot(client.on, root, "now")) == 0
+    assert root.focus.hmp == 0

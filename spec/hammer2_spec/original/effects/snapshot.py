@@ -85,7 +85,9 @@ def a_snapshot_fails_exactly_if_too_few_members_take_it(
 
 
 def the_source_is_resolved_and_keeps_its_focus(on: RunnerView, ocluster: ClusterView, OLD: Old) -> bool:
-    """The rule is that of any other write."""
+    """The rule is that of any other write, except that the first vote of ``parent`` may move or clear the focus."""
+    if any(quorum_rules.is_resolved(on, ocluster, slot) for slot in OLD.focus_slots):
+        return True
     return writing.the_cluster_is_resolved_and_keeps_its_focus(on, ocluster, OLD)
 
 
