@@ -10,13 +10,14 @@ from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.objects import Chain
+from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.reference.contents import Element
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.peeking import content_of, element_keys
 from hammer2_cluster.store.tree.chain import StoredChain
 from hammer2_cluster.store.tree.chains import own
 from hammer2_cluster.store.tree.inode_data import is_direct
+from hammer2_cluster.store.tree.modification import setflush
 from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
@@ -55,6 +56,22 @@ class ContentJournal(Journal):
         """Flush a chain, which then no longer shows that it has changed."""
         self._flushed.setdefault(deref(chain.hmp), []).append(self._digest_of(own(chain)))
         await self._below.flush(chain)
+
+    async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
+        """See ``Journal``. A snapshot's directory is outside the live tree: see ``_fence``."""
+        self._fence_node(hmp)
+        setflush(self._root_of(hmp))
+        return await self._below.inode_create(hmp, name, flags)
+
+    def _fence(self, chain: Chain) -> None:
+        """Also mark the live root before a change outside its tree, as the store's filesystem does.
+
+        Sessions and resyncs look only at that root to find the changes of an undelivered write, and to discard them.
+        """
+        super()._fence(chain)
+        root = self._root_of(deref(chain.hmp))
+        if own(chain).path()[:1] != root.path():
+            setflush(root)
 
     def final_digest(self, n: int) -> bytes:
         """See ``Journal``."""

@@ -18,7 +18,7 @@ from hammer2_cluster.store.tree.inode_data import DIRECTORY, TABLE_AT, InodeData
 from hammer2_cluster.store.tree.lock_order import to_be_flushed
 from hammer2_cluster.store.tree.modification import modify
 from hammer2_cluster.store.tree.volume import Volume
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefType, ChainFlag, Lookup, Resolve
+from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, DIRHASH_VISIBLE, INODE_BYTES, BrefType, ChainFlag, Lookup, Resolve
 
 _TABLE: Final = slice(TABLE_AT, INODE_BYTES)
 NAME: Final = b"resynchronization under way"
@@ -87,8 +87,12 @@ async def is_outdated(volume: Volume, root_key: int) -> bool:
 
 
 def is_as_mounted(root: StoredChain) -> bool:
-    """Return whether a locked root is unchanged since its mount. A new disk's root is modified, but empty."""
-    return not len(root.children) and (not root.flags & ChainFlag.MODIFIED or not len(root.table()))
+    """Return whether a locked root is unchanged since its mount. A new disk's root is only in memory, and empty."""
+    if len(root.children):
+        return False
+    if root.flags & ChainFlag.BMAPPED:
+        return not root.flags & CHAIN_FLUSH_MASK
+    return not len(root.table())
 
 
 async def remove(root: StoredChain) -> bool:
