@@ -16,6 +16,7 @@ from hammer2_spec.original.cluster_rules import (
     is_damaged,
     marked_slots,
     members_of,
+    own_error,
     owner_of,
     sound_members,
 )
@@ -316,8 +317,8 @@ def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:
         if first_tid is None:
             first_tid = tid
         pfs_type = PfsType.SUPROOT if cluster.pmp is None else cluster.pmp.pfs_types[slot]
-        is_marked = slot in marked or is_damaged(on.semantics, chain)
-        members.append((pfs_type, tid - first_tid, chain.error or (Error.INCOMPLETE if is_marked else 0)))
+        error = own_error(on.semantics, chain) or (Error.INCOMPLETE if slot in marked else 0)
+        members.append((pfs_type, tid - first_tid, error))
     return tuple(members)
 
 

@@ -118,7 +118,7 @@ def on_block_tables(operation: str, caller: Caller) -> Arguments:
 
 def modsync_after_a_failed_read(caller: Caller) -> Arguments:
     """Copy an edit to a member that was unreadable during modify, and that another lock has loaded since."""
-    caller.answers.faults = Faults(0.3, "read error")
+    caller.answers.faults = Faults(0.3, ("read error",))
     cluster = caller.lock(caller.roots(), Resolve.ALWAYS)
     caller.answers.faults = NO_FAULTS
     caller.do(modifying.modify, cluster, 0)

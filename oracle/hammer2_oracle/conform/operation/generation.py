@@ -25,9 +25,9 @@ from hammer2_proofs.original.operations.search import Case, World, cases
 from hammer2_spec.original.semantics import VERSION_3_REPAIRS, Semantics
 from hammer2_spec.vocabulary import Error, PfsType
 
-SOME_READS_FAIL: Final = Faults(0.35, "read error")
-MOST_READS_FAIL: Final = Faults(0.8, "read error")
-BEFORE_THE_CALL: Final = (NO_FAULTS, Faults(0.15), Faults(0.35), SOME_READS_FAIL, Faults(0.35, "wrong check code"))
+SOME_READS_FAIL: Final = Faults(0.35, ("read error",))
+MOST_READS_FAIL: Final = Faults(0.8, ("read error",))
+BEFORE_THE_CALL: Final = (NO_FAULTS, Faults(0.15), Faults(0.35), SOME_READS_FAIL, Faults(0.35, ("wrong check code",)))
 """More faults before the call would mostly keep the caller from reaching it."""
 DURING_THE_CALL: Final = (NO_FAULTS, Faults(0.2), Faults(0.5), Faults(0.9))
 SOME_MARKS: Final = 0.35
@@ -54,20 +54,20 @@ WITH_A_SOFT_MASTER: Final = WORLDS["a soft master and a master"]
 RARE_SETTINGS: Final = (
     Setting("lock", WITH_A_SOFT_MASTER, during=MOST_READS_FAIL),
     Setting("lookup_init", WITH_A_SOFT_MASTER, during=MOST_READS_FAIL),
-    Setting("modify", WITH_A_SOFT_MASTER, during=Faults(0.5, "write error")),
+    Setting("modify", WITH_A_SOFT_MASTER, during=Faults(0.5, ("write error",))),
     Setting("from_chain", WORLDS["a master"], before=MOST_READS_FAIL),
     Setting("load_async", World((NodeSpec(), NodeSpec(element_tid=4)), 2)),
     Setting("lookup", IN_BLOCK_TABLES, during=SOME_READS_FAIL),
     Setting("next", IN_BLOCK_TABLES, during=SOME_READS_FAIL),
     Setting("next", World(IN_BLOCK_TABLES.specs * 2, 6)),
     Setting("resize", WORLDS["three masters, indirect blocks on two"]),
-    Setting("parent", THREE_MASTERS, during=Faults(0.35, "moved to another directory")),
+    Setting("parent", THREE_MASTERS, during=Faults(0.35, ("moved to another directory",))),
     Setting("modsync", WORLDS["two masters with embedded data"]),
     Setting("modsync", World((NodeSpec(),) * 5, 5), before=SOME_READS_FAIL),
-    Setting("snapshot", THREE_MASTERS, during=Faults(0.35, "no space")),
-    Setting("snapshot", THREE_MASTERS, during=Faults(0.35, "write error")),
+    Setting("snapshot", THREE_MASTERS, during=Faults(0.35, ("no space",))),
+    Setting("snapshot", THREE_MASTERS, during=Faults(0.35, ("write error",))),
     Setting("lookup", World(WORLDS["three masters of which none agree"].specs, 1)),
-    Setting("create", World((NodeSpec(),) * 6, 6), during=Faults(0.6, "no space")),
+    Setting("create", World((NodeSpec(),) * 6, 6), during=Faults(0.6, ("no space",))),
 )
 """The settings of paths that need a coincidence, and that random settings would therefore often miss."""
 SOFT_MASTER: Final = NodeSpec(type=PfsType.SOFT_MASTER)
@@ -79,21 +79,21 @@ RARE_IN_VERSION_3: Final = (
     Setting("resolve", World((SOFT_MASTER, replace(SOFT_MASTER, tid=6), SOFT_MASTER), 1), marks=1),
     Setting("load_async", WITH_SOFT_MEMBERS, marks=SOME_MARKS, arguments=_rare_calls.load_without_a_focus),
     Setting("lookup", THREE_MASTERS, arguments=_rare_calls.lookup_after_a_resync),
-    Setting("lookup", IN_BLOCK_TABLES, during=Faults(0.35, "one that cannot be read")),
+    Setting("lookup", IN_BLOCK_TABLES, during=Faults(0.35, ("one that cannot be read",))),
     Setting("next", IN_BLOCK_TABLES, arguments=_rare_calls.next_after_a_resync),
     Setting("next", World((NodeSpec(embedded=True),) * 3, 3), arguments=_rare_calls.next_after_a_resync),
     Setting("next", THREE_MASTERS, arguments=_rare_calls.next_with_a_new_node),
-    Setting("modify", WITH_SOFT_MEMBERS, during=Faults(0.5, "write error")),
+    Setting("modify", WITH_SOFT_MEMBERS, during=Faults(0.5, ("write error",))),
     Setting("modsync", World((NodeSpec(),) * 5, 8), marks=1),
     Setting("modsync", World((SOFT_MASTER,) * 2, 1), arguments=_rare_calls.modsync_without_data),
-    Setting("resize", WITH_SOFT_MEMBERS, during=Faults(0.6, "write error")),
+    Setting("resize", WITH_SOFT_MEMBERS, during=Faults(0.6, ("write error",))),
     Setting("resize", SOFT_IN_A_BLOCK_TABLE, arguments=_rare_calls.resize_under_the_directory),
     Setting("create", WITH_A_SLAVE, arguments=_rare_calls.create_after_a_resync),
     Setting("create", World((NodeSpec(),) * 4, 5), during=Faults(1)),
-    Setting("create", WITH_SOFT_MEMBERS, during=Faults(0.6, "no space")),
-    Setting("rename", WITH_SOFT_MEMBERS, during=Faults(0.6, "not done")),
+    Setting("create", WITH_SOFT_MEMBERS, during=Faults(0.6, ("no space",))),
+    Setting("rename", WITH_SOFT_MEMBERS, during=Faults(0.6, ("not done",))),
     Setting("delete", WITH_SOFT_MEMBERS, during=Faults(0.9)),
-    Setting("snapshot", WITH_SOFT_MEMBERS, during=Faults(0.6, "no space")),
+    Setting("snapshot", WITH_SOFT_MEMBERS, during=Faults(0.6, ("no space",))),
 )
 """More of them, for the repairs that ``repaired-3`` adds. The earlier sets keep their released cases."""
 RARE_PERIOD: Final = 5
@@ -109,7 +109,7 @@ _VOTING: Final = (
 BESIDE_A_SLAVE: Final = (
     *RARE_SETTINGS,
     *RARE_IN_VERSION_3,
-    Setting("create", THREE_MASTERS, during=Faults(0.7, "no space"), arguments=_rare_calls.attach_after_a_resync),
+    Setting("create", THREE_MASTERS, during=Faults(0.7, ("no space",)), arguments=_rare_calls.attach_after_a_resync),
     *(Setting(name, RIVALS, Faults(0.15), Faults(0.2), SOME_MARKS) for name in (*_VOTING, "load_async")),
     *(
         Setting(name, ONE_IN_A_BLOCK_TABLE, arguments=partial(_rare_calls.on_block_tables, name))
@@ -126,10 +126,10 @@ BESIDE_A_SLAVE: Final = (
 SLAVE_PERIOD: Final = 16
 SUPER_ROOTS: Final = World((NodeSpec(type=PfsType.SUPROOT, indirect=True), NodeSpec(type=PfsType.SUPROOT)), 0)
 WITH_DAMAGE: Final = (
-    *(Setting(name, SUPER_ROOTS, during=Faults(0.5, "write error")) for name in ("modify", "modify_ip", "resize")),
+    *(Setting(name, SUPER_ROOTS, during=Faults(0.5, ("write error",))) for name in ("modify", "modify_ip", "resize")),
     Setting("modsync", SUPER_ROOTS, arguments=_rare_calls.modsync_of_unloaded_roots),
-    Setting("delete", SUPER_ROOTS, during=Faults(0.5, "write error on the parent")),
-    Setting("snapshot", World((NodeSpec(),) * 2, 2), during=Faults(0.6, "write error", "write error on the parent")),
+    Setting("delete", SUPER_ROOTS, during=Faults(0.5, ("write error on the parent",))),
+    Setting("snapshot", World((NodeSpec(),) * 2, 2), during=Faults(0.6, ("write error", "write error on the parent"))),
     *(
         Setting(name, SUPER_ROOTS, arguments=partial(_rare_calls.after_damage, name))
         for name in ("from_chain", "lock", "lookup", "parent", "load_async", "set_chainflags")

@@ -110,10 +110,8 @@ class Faults(NamedTuple):
     """How often the chain layer gives another answer than the fault-free one."""
 
     rate: float = 0
-    only: str | None = None
-    """The one answer to give at that rate. None allows all, and also lets nodes be away or overtaken."""
-    second: str | None = None
-    """A further such answer, to another question."""
+    only: tuple[str, ...] = ()
+    """The answers to give at that rate. If empty, all are allowed, and nodes may also be away or overtaken."""
 
     @property
     def rate_of_nodes(self) -> float:
@@ -136,11 +134,11 @@ class Answers:
         """Return one of the answers."""
         if question in AFTER_A_FAILED_WRITE:  # drawing a number would change the cases of the released sets
             return self._random.choice(answers) if self._has_marks else answers[0]
-        rate, only, second = self.faults
+        rate, only = self.faults
         is_faulty = self._random.random() < rate
-        if question in HARMLESS or (is_faulty and only is None):
+        if question in HARMLESS or (is_faulty and not only):
             return self._random.choice(answers)
-        named = [answer for answer in answers if answer in (only, second)]
+        named = [answer for answer in answers if answer in only]
         return named[0] if is_faulty and named else answers[0]
 
 

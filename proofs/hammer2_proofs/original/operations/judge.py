@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from functools import cache, partial
 from inspect import signature
 from textwrap import indent
-from typing import Any, Final, NamedTuple, Protocol, TypeGuard
+from typing import Any, Final, NamedTuple, Protocol, TypeGuard, cast
 
 from icontract import ViolationError
 
@@ -39,7 +39,7 @@ from hammer2_spec.original.effects.lookups import asked_slots, deciding_focus, e
 from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.original.quorum_rules import DECIDING_ALONE
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, VERSION_2_REPAIRS, VERSION_3_REPAIRS, Semantics
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, BrefType, ClusterFlag, PfsType
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, ClusterFlag, PfsType
 
 CONTRACTS: Final = "Every contract is kept"
 _VOTING: Final = (
@@ -382,9 +382,7 @@ class Judge(ReleasedMethods):
 
     def inode_of(self, chain: Chain) -> Chain:
         """Return the inode above a block table, or else the chain itself."""
-        while chain.bref.type == BrefType.INDIRECT and chain.parent is not None:
-            chain = chain.parent
-        return chain
+        return cast("Chain", rules.owner_of(chain))
 
     def may_be_read(self, cluster: Cluster) -> list[int]:
         """Return the members that the specified verdict allows to be read."""
