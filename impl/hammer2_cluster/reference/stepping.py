@@ -30,7 +30,7 @@ from hammer2_cluster.store.files.replicas import Copies
 from hammer2_cluster.store.replication.assembly import Served
 from hammer2_cluster.store.replication.engine import Engine
 from hammer2_cluster.store.replication.failure.failures import Cause
-from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync
+from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
 from hammer2_cluster.store.replication.resynchronization.sources import Sources
 from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
@@ -213,9 +213,16 @@ class SteppedEngine(Engine[Inline]):
             self.open_session(client)
 
     def is_in_sync(self, n: int) -> bool:
-        """See ``Engine``. A failed session or commit can leave a node ahead, with a version that may never count."""
+        """See ``Engine``. A failed session or commit can leave a node ahead, with a version that may never count.
+
+        If that node is a connected master, the next session adopts its version, so the nodes behind it need a copy.
+        """
         setup, nodes = self.control.setup, self.control.state.nodes
-        as_far = sum(master.durable_tid >= nodes[n].durable_tid for master in nodes[: setup.masters])
+        masters, tid = nodes[: setup.masters], nodes[n].durable_tid
+        is_behind = any(master.connected and master.durable_tid > tid for master in masters)
+        if is_behind and not sessions_by_epoch(self.control):
+            return False
+        as_far = sum(master.durable_tid >= tid for master in masters)
         return super().is_in_sync(n) and as_far >= majority(setup)
 
     def roots(self) -> dict[int, StoredChain]:

@@ -335,6 +335,15 @@ def a_node_in_sync_is_at_the_quorums_tid(now: Situation) -> Iterator[str]:
             yield f"node {number} counts as in sync at tid {node.tid:#x}, but the quorum is at {tid:#x}"
 
 
+def no_node_in_sync_needs_a_copy(now: Situation) -> Iterator[str]:
+    """A session adopts the newest version of the running masters. Only a lock may keep a node in sync behind it."""
+    newest = max((now.seen.nodes[number].tid for number in now.seen.running_masters), default=0)
+    for number in now.seen.nodes_in(NodeState.IN_SYNC):
+        node = now.seen.nodes[number]
+        if node.tid < newest and not now.seen.locks:
+            yield f"node {number} counts as in sync at tid {node.tid:#x}, but a master is at {newest:#x}"
+
+
 def a_snapshot_holds_the_acknowledged_content(now: Situation) -> Iterator[str]:
     """Every copy keeps the contents from the time of the call. After the commit, a majority of the masters has one."""
     on_disks = [dict(node.snapshots) for node in now.seen.nodes]
@@ -391,7 +400,7 @@ OF_VOLUMES: Final = (
     a_failed_snapshot_leaves_nothing,
 )
 """Only the reference cluster shows blocks and snapshots. The model checks a snapshot within its call."""
-OF_SESSIONS: Final = (a_node_in_sync_is_at_the_quorums_tid,)
+OF_SESSIONS: Final = (a_node_in_sync_is_at_the_quorums_tid, no_node_in_sync_needs_a_copy)
 """Only the reference cluster itself reports which nodes are in sync."""
 HEALING: Final = "every_state_can_heal"
 """Once the faults end, all nodes catch up. This concerns a state's future, so the machine and the searches check it."""

@@ -15,6 +15,7 @@ from hammer2_cluster.reference import (
     operations,
 )
 from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
 from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMALLEST, Reached, search_sequences
 from hammer2_proofs.original.interleavings.cluster.trees.calls import Caller
@@ -60,6 +61,39 @@ def test_no_node_that_a_failed_session_has_left_ahead_is_in_sync():
             cluster.lock()
         assert cluster.resync(0)
         assert [node.state for node in cluster.nodes[2:]] == [NodeState.IN_SYNC] * 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("masters", [3, 4, 5])
+@pytest.mark.parametrize("phase", ["blocks", "header", "confirmation", "reply"])
+def test_a_bare_majority_heals_after_a_commit_that_missed_a_late_master(masters, phase):
+    with ReferenceCluster(masters) as cluster:
+        with cluster.lock_read_only(client=1):
+            file = cluster.lock()
+            file.modify(b"new")
+            for node in range(1, (masters + 1) // 2):
+                cluster.fail(node, during=phase)
+            with pytest.raises(UnknownOutcomeError):
+                file.unlock()
+        assert cluster.nodes[0].state is NodeState.OUT_OF_SYNC
+        assert cluster.resync(0)
+        assert cluster.lock().data == b"new"
+
+
+def test_the_machine_reports_a_node_in_sync_that_needs_a_copy():
+    machine = InterleavingMachine()
+    machine.start(Bounds(extras=("read_only",)))
+    bug = Edit("hammer2_cluster.reference.stepping:SteppedEngine.is_in_sync", "master.durable_tid > tid", "False")
+    with closing(machine.cluster), injected(bug):
+        machine.lock_read_only(client=1)
+        machine.lock(client=0)
+        machine.modify(client=0)
+        machine.fail(node=1, during="header")
+        machine.unlock(client=0)
+        machine.check()
+        machine.unlock(client=1)
+        with pytest.raises(AssertionError, match="no_node_in_sync_needs_a_copy"):
+            machine.check()
 
 
 def test_a_refused_lock_says_how_many_masters_need_a_copy():
