@@ -160,6 +160,17 @@ def test_an_edit_of_every_blockref_is_committed_and_copied(field, links):
             assert [getattr(chain.bref, field) for _, chain in file.members()] == [2, 2, 2]
 
 
+@pytest.mark.parametrize("edited_tid", [0, 2**64 - 1])
+def test_a_commit_replaces_an_edited_mirror_tid(cluster, edited_tid):
+    with cluster.lock_directory() as directory:
+        _, file = find(directory, directory.cluster, FILE)
+        writable(directory, file)
+        for _, chain in file.members():
+            chain.bref.mirror_tid = edited_tid
+    with cluster.lock(shared=True) as file:
+        assert [chain.bref.mirror_tid for _, chain in file.cluster.members()] == [node.tid for node in cluster.nodes]
+
+
 @pytest.mark.parametrize(("slaves", "offset"), [(1, 0xA0), (0, 0x90), (0, 0x03)])
 def test_a_single_master_may_edit_the_ids_that_no_other_node_shares(slaves, offset):
     with ReferenceCluster(1, slaves=slaves) as cluster:

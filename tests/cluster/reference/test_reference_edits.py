@@ -170,6 +170,24 @@ def test_the_edit_of_a_reader_is_taken_back_for_the_other_readers(cluster):
         assert other.data == b"old"
 
 
+def test_an_edit_through_the_reference_of_a_reader_is_not_committed_on_one_node():
+    cluster = ReferenceCluster()  # with links, the reader would not share the writer's memory
+    with cluster.lock_directory() as directory:
+        directory.modify(b"file", b"old")
+        directory.create(b"other")
+    with cluster.lock_read_only(1, name=b"other") as reader:
+        root = reader.call(op.parent, reader.cluster)
+        reference, _ = reader.call(op.lookup, root, 0, FILE, FILE, op.Lookup.NOLOCK | op.Lookup.SHARED)
+        reader.call(op.unlock, root)
+        writer = cluster.lock()
+        writable(writer, writer.cluster)
+        writer.call(op.modsync, writer.cluster)
+        reference.focus.data[TEXT] = b"new"
+    with pytest.raises(ViolationError, match="lacks an edit"):
+        writer.unlock()
+    assert [node.data for node in cluster.nodes] == [b"old"] * 3
+
+
 def test_a_write_through_a_shared_lookup_waits_for_a_reader(cluster):
     with cluster.lock_read_only(1) as reader:
         with cluster.lock_directory() as directory:
