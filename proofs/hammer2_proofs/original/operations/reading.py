@@ -470,7 +470,8 @@ class Reader(Judge):
             if self.verdict_on(above).error:
                 return True
             has_damage = any(rules.is_damaged(self.on.semantics, chain) for _, chain in above.members())
-            self.demand(self.bad or has_damage or self.model.moves, "Without concurrent moves, a quorum has one parent")
+            was_removed = not self.model.removed_by_others.isdisjoint(before.values())  # also in an earlier call
+            self.demand(self.bad or has_damage or was_removed, "Without concurrent moves, a quorum has one parent")
             self.demand(above.error == Error.INCOMPLETE, "A parent of which no quorum agrees is incomplete")
             self.obeys(rules.an_error_grants_no_access, above)
             return False

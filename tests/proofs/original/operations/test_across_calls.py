@@ -413,6 +413,30 @@ def test_only_a_damaged_parent_excuses_super_roots_without_an_agreed_one():
         error_of_the_parent(0)
 
 
+def after_a_disturbed_ascent(disturbance):
+    state = OperationsMachine()
+    state.begin(seed=0, world="two soft masters", bad=0)
+    state.open(shared=False)
+    state.create(key=38)
+    state.with_faults({"node 0: wait for a lock": disturbance}).look_and_load_or_climb(climb=True)
+    return state
+
+
+@pytest.mark.parametrize("removal", ["deleted", "moved to another directory"])
+def test_an_element_that_another_client_has_removed_may_be_climbed_again(removal):
+    state = after_a_disturbed_ascent(removal)
+    above = state.client.parent(state.child)
+    assert above.error == (Error.INCOMPLETE if removal == "deleted" else 0)
+
+
+@pytest.mark.parametrize("change", ["modified", "moved below a new indirect block"])
+def test_no_other_change_by_another_client_excuses_a_missing_parent(change):
+    state = after_a_disturbed_ascent(change)
+    no_winner = Edit("hammer2_proofs.original.operations.reading:Reader._check_directories", "not agreed", "True")
+    with injected(no_winner), pytest.raises(Violation, match="a quorum has one parent"):
+        state.client.parent(state.child)
+
+
 def test_a_caller_can_flag_an_element_and_cannot_clear_the_flag():
     client, directory = opened(sequences.WORLDS[SUPER_ROOT])
     accessors.set_chainflags(directory, CHAIN_DAMAGED, REPAIRED_3)
