@@ -11,7 +11,7 @@ from hammer2_cluster.original.contracts import (
     operation,
     requires_a_focus,
 )
-from hammer2_cluster.original.locking import focus_of
+from hammer2_cluster.original.locking import error_of, focus_of
 from hammer2_cluster.original.membership import soft_masters, view_of
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
@@ -81,6 +81,18 @@ def members_to_load(on: Runner, cluster: Cluster) -> list[int]:
     return [next((i for i, chain in cluster.members() if chain.data is not None), 0)]
 
 
+def is_still_a_source(on: Runner, cluster: Cluster, i: int, chain: Chain | None) -> bool:
+    """With marked_nodes, a member that is marked, fails or leaves during a load no longer counts."""
+    return not on.semantics.marked_nodes or (chain is not None and not error_of(on.semantics, cluster, i, chain))
+
+
+def discard_if_invalid(on: Runner, read: Iocb) -> None:
+    """Let a finished read fail if its member has meanwhile ceased to be a source."""
+    if not read.error and not is_still_a_source(on, read.cluster, read.lbase, read.chain):
+        read.error = Error.INCOMPLETE
+        read.dio = None
+
+
 @require(rules.is_referenced, "a referenced cluster")
 @snapshot(entry.Entry, name="entry", costly=True)
 @snapshot(effects.sources, name="sources", costly=True)
@@ -97,7 +109,8 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
     This never waits: the callback follows a read. When repaired, it gets the first valid data, or if all reads fail a
     control block with an ``error`` and no chain. The sequential runner reads one member after the other. The
     asynchronous runner reads all of one version at once, and ignores later replies (L295-297). It also puts the data
-    into the block's ``dio``, because a chain keeps its data only while it is locked.
+    into the block's ``dio``, because a chain keeps its data only while it is locked. With marked_nodes, a node that
+    is marked during the load is not read after that, and its data is not delivered.
 
     Implements hammer2_cluster_load_async.
 
@@ -115,7 +128,9 @@ def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], N
 
     def loaded(iocb: Iocb) -> None:
         """Deliver the result of a read, or try the next member if it failed."""
+        discard_if_invalid(on, iocb)
         if iocb.error:
+            unread[:] = [i for i in unread if is_still_a_source(on, cluster, i, cluster.array[i].chain)]
             if unread:
                 load_next()
                 return

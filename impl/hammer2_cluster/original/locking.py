@@ -46,9 +46,14 @@ def nmasters_of(on: Runner, cluster: Cluster) -> int | None:
     return cluster.pmp.pfs_nmasters
 
 
+def is_marked(semantics: Semantics, cluster: Cluster, i: int) -> bool:
+    """Return whether the node of member i has a mark, which only marked_nodes heeds."""
+    return semantics.marked_nodes and cluster.pmp is not None and i in cluster.pmp.behind
+
+
 def error_of(semantics: Semantics, cluster: Cluster, i: int, chain: Chain) -> int:
     """Return the error of a chain on the node of member i. With marked_nodes, the node's mark counts as one."""
-    if semantics.marked_nodes and not chain.error and cluster.pmp is not None and i in cluster.pmp.behind:
+    if not chain.error and is_marked(semantics, cluster, i):
         return Error.INCOMPLETE
     return own_error(semantics, chain)
 

@@ -20,7 +20,7 @@ from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT, Cancelled, RetryPolicy
 from hammer2_cluster.original.chain_layer import ChainLayer
-from hammer2_cluster.original.locking import error_of, forget_decision, resolve, type_of
+from hammer2_cluster.original.locking import error_of, forget_decision, is_marked, resolve, type_of
 from hammer2_cluster.original.matching import comparison
 from hammer2_cluster.original.membership import QUORUM_TYPES, SOFT_TYPES, is_quorum_known
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
@@ -168,6 +168,8 @@ class FrontEnd:
         chain = deref(iocb.chain)
         if iocb.cluster.array[slot].chain is not chain:  # the cluster has moved on, and released it
             return Error.IO
+        if is_marked(self.semantics, iocb.cluster, slot):  # since this step was sent
+            return Error.INCOMPLETE
         await self.chains.lock(chain, Resolve.ALWAYS | Resolve.SHARED)
         result = error_of(self.semantics, iocb.cluster, slot, chain) or bytes(deref(chain.data))
         self.chains.unlock(chain)

@@ -4,6 +4,7 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.data import discard_if_invalid, is_still_a_source
 from hammer2_cluster.original.locking import tid_of
 from hammer2_cluster.original.objects import Iocb
 from hammer2_cluster.original.runner import Runner
@@ -34,6 +35,10 @@ def read_all(on: Runner, read_one: Callable[[Iocb], None], iocb: Iocb, others: C
         if read.lbase not in awaited:
             return
         awaited.remove(read.lbase)
+        discard_if_invalid(on, read)
+        for slot, chain in list(unread.items()):
+            if not is_still_a_source(on, cluster, slot, chain):
+                del unread[slot]
         if not read.error or not (awaited or unread):
             awaited.clear()
             iocb.chain, iocb.lbase, iocb.error, iocb.dio = read.chain, read.lbase, read.error, read.dio
