@@ -199,7 +199,7 @@ class Caller(Judge):
             self.await_callback(delivered)
             self.demand(len(delivered) == 1, "The callback is made once", f"{len(delivered)} times")
             iocb = delivered.pop()
-            self.history.loaded(iocb)
+            self.history.loaded(cluster, iocb)
             if iocb.chain is None:
                 return FAILED
             content: Any = iocb.chain.data or iocb.dio
@@ -241,6 +241,7 @@ class Caller(Judge):
 
     def edit(self, cluster: Cluster, offset: int, byte: int, *, clear_embedded: bool = False) -> bool:
         self.call(edit, cluster, offset, byte, clear_embedded)
+        self.history.edited(cluster, offset, byte)
         return not self.call(modifying.modsync, cluster, writes=cluster)
 
     def set_check(self, cluster: Cluster, check: int) -> None:

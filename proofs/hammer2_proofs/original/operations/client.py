@@ -121,6 +121,7 @@ class Client(Reader):
         assert focus is not None  # noqa: S101 - modify succeeded
         assert focus.data is not None  # noqa: S101 - modify succeeded
         focus.data[offset] = byte
+        self.history.edited(cluster, offset, byte)
         if clear_embedded:
             focus.data[_OP_FLAGS_OFFSET] &= ~1
             focus.data[0x200:0x400] = bytes(0x200)

@@ -43,7 +43,8 @@ class History:
         self._elements: Final[dict[Cluster, Element]] = {}
         self._names: Final[dict[Chain, str]] = {}
         self._found_at: Final[dict[Cluster, range]] = {}
-        self._edit: int | None = None
+        self._edits: Final[dict[Cluster, int]] = {}
+        """The byte that the caller has stored through each cluster, until its modsync."""
         for node in model.nodes:
             self._names[node.root] = _ROOT
             self._names.update({chain: f"element {chain.bref.key}" for chain in node.elements()})
@@ -79,11 +80,10 @@ class History:
 
     # ---- the calls
 
-    def begins(self, operation: str, arguments: Mapping[str, Any]) -> None:
-        """Note the caller's edit before modsync can change it."""
-        if operation == "modsync" and (cluster := arguments["cluster"]) in self._elements:
-            focus = cluster.focus or cluster.lost_focus
-            self._edit = focus.data[EDITED] if focus and focus.data else None
+    def edited(self, cluster: Cluster, offset: int, byte: int) -> None:
+        """Note an edit as the caller means it. The focus would not show one that the implementation has lost."""
+        if offset == EDITED:
+            self._edits[cluster] = byte
 
     def ends(self, operation: str, arguments: Mapping[str, Any], result: Any) -> None:  # noqa: ANN401 - any result
         """Note a write, or check a read."""
@@ -102,8 +102,8 @@ class History:
                     self._elements[result] = Element(element.side, _ROOT)
             case "lookup" | "next" if element.name == _ROOT and not arguments["flags"] & Lookup.MATCHIND:
                 self._searched(element.side, arguments, result[0])
-            case "modsync":
-                self._wrote(element, "byte", self._edit, result)
+            case "modsync" if given in self._edits:
+                self._wrote(element, "byte", self._edits.pop(given), result)
             case "resize":
                 self._wrote(element, "size", 2 ** arguments["nradix"], result)
             case "delete":
@@ -113,11 +113,11 @@ class History:
             case "create" if element.name == _ROOT:
                 self._created(element.side, arguments, *result)
 
-    def loaded(self, iocb: Iocb) -> None:
-        """Check the data that a load has delivered."""
-        if iocb.chain is not None and iocb.cluster in self._elements:
+    def loaded(self, cluster: Cluster, iocb: Iocb) -> None:
+        """Check the data that a load of this cluster has delivered."""
+        if iocb.chain is not None and cluster in self._elements:
             content: Any = iocb.dio or iocb.chain.data
-            self._read(self._elements[iocb.cluster], iocb.chain, content)
+            self._read(self._elements[cluster], iocb.chain, content)
 
     def _is_in_the_root(self, chain: Chain) -> bool:
         directory = inode_above(chain) if chain.bref.type == BrefType.INDIRECT else chain
@@ -147,7 +147,9 @@ class History:
         self._values[element, "size"] = [arguments["bytes"]]
         if cluster is not None:
             self._elements[cluster], self._found_at[cluster] = element, keys
-            self._names.update({item.chain: element.name for item in cluster.array if item.chain and not item.owes})
+            for item in cluster.array:
+                if item.chain is not None and not item.owes:
+                    self._identify(item.chain, element)
 
     # ---- reads
 
@@ -167,11 +169,15 @@ class History:
         if not cluster.error and cluster.focus is not None:
             self._read(self._elements[cluster], cluster.focus, cluster.focus.data)
 
+    def _identify(self, chain: Chain, element: Element) -> None:
+        """A chain belongs to one element for good, so no result can give it another name."""
+        if self._names.setdefault(chain, element.name) != element.name:
+            self._report(f"node {chain.hmp} gives {self._names[chain]} in place of {element.name}")
+
     def _read(self, element: Element, chain: Chain, content: Sequence[int] | None) -> None:
         if chain.bref.type == BrefType.INDIRECT:
             return
-        if self._names.setdefault(chain, element.name) != element.name:
-            self._report(f"node {chain.hmp} gives {self._names[chain]} in place of {element.name}")
+        self._identify(chain, element)
         if (element, "size") in self._values:
             self._saw(element, "size", f"has {chain.bytes} bytes on node {chain.hmp}", lambda size: size == chain.bytes)
         if content is not None and (element, "byte") in self._values:
@@ -185,13 +191,15 @@ class History:
         begin = self._found_at[arguments["cluster"]].stop if "cluster" in arguments else arguments["key_beg"]
         end = arguments["key_end"] + 1
         elements = [element for element, field in self._values if element.side == side and field == "keys"]
-        if found is not None:
-            self._found(elements, found)
-            end = self._found_at[found].start
 
         def is_outside(keys: range | None) -> bool:
             return keys is None or max(begin, keys.start) >= min(end, keys.stop)
 
+        if found is not None:
+            self._found(elements, found)
+            if is_outside(self._found_at[found]):
+                self._report(f"a search of the keys {begin} to {end - 1} gives key {self._found_at[found].start}")
+            end = self._found_at[found].start
         removed = {self._name_of(chain, elements) for chain in self._model.removed_by_others}
         for element in elements:
             if element.name not in removed:

@@ -270,7 +270,6 @@ class Judge(ReleasedMethods):
             args = (self.on, *args)
         self.model.notes.clear()
         arguments = {name: arg for name, arg in zip(names, args, strict=False) if name != "semantics"}
-        self.history.begins(self.doing, arguments)
         mark_rules = self.mark_rules if isinstance(self.on, Sequential) else None
         if mark_rules:
             mark_rules.before_a_call(self.doing)

@@ -318,7 +318,7 @@ class Reader(Judge):
         return self.first_of_quorum(parent, beg, end, before.scanning)
 
     def _check_ascent(self, parent: Cluster, found: Cluster | None, before: Before, flags: int) -> None:
-        """Check that a search ascends only if needed, and then holds no lock that could cause a deadlock."""
+        """Check that a search ascends only if needed, and check the locks that the model sees it hold meanwhile."""
         locks = [how for (how,) in self.noted("lock") if isinstance(how, int)]
         self.demand(not (locks and before.is_above), "A search that need not ascend locks no ancestor")
         as_asked = all(bool(how & Resolve.SHARED) == bool(flags & Lookup.SHARED) for how in locks)
@@ -500,7 +500,7 @@ class Reader(Judge):
         self.judge()
         self.demand(len(delivered) == 1, "The callback is made once", f"{len(delivered)} times")
         iocb = delivered[0]
-        self.history.loaded(iocb)
+        self.history.loaded(cluster, iocb)
         reads = self.noted("read")
         chain = iocb.chain
         self.demand(self.noted("count a read") == reads, "Every read is counted")

@@ -4,14 +4,17 @@ import random
 import sys
 from dataclasses import replace
 from functools import partial
+from types import SimpleNamespace
 
 import pytest
 
-from hammer2_cluster.original import accessors, topology
+from hammer2_cluster.core.enforcement import Kind
+from hammer2_cluster.original import accessors, data, topology
+from hammer2_cluster.original.contracts import Waiving
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import history, mark_rules, sequences
 from hammer2_proofs.original.operations.caller import Caller
-from hammer2_proofs.original.operations.chain_model import EDITED, UNFILLED
+from hammer2_proofs.original.operations.chain_model import EDITED, ON_DISK, UNFILLED
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE
 from hammer2_proofs.original.operations.judge import LoggingRunner
@@ -162,7 +165,7 @@ def test_a_refused_write_may_be_read_but_then_the_older_value_may_not():
     found, _ = client.lookup(directory, 1, 1)
     content = found.focus.data
     older, content[EDITED] = content[EDITED], 7
-    client.history.begins("modsync", {"cluster": found})
+    client.history.edited(found, EDITED, 7)
     client.history.ends("modsync", {"cluster": found}, 1)
     for byte in (older, 7):
         content[EDITED] = byte
@@ -170,6 +173,35 @@ def test_a_refused_write_may_be_read_but_then_the_older_value_may_not():
     content[EDITED] = older
     with pytest.raises(Violation, match=READS_THE_LAST_WRITE):
         client.resolve(found)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("step", ["edit", "edit two", "edit the root"])
+@pytest.mark.parametrize("world", sequences.WORLDS)
+def test_the_rule_fails_if_every_edit_is_lost(world, step, monkeypatch):
+    assert first_failure(REPAIRED_3, step, world, 0) is None
+    monkeypatch.setattr(data, "wdata", lambda cluster: SimpleNamespace(data=bytearray(cluster.focus.data)))
+    failure = first_failure(REPAIRED_3, step, world, 0)
+    assert failure.rule == READS_THE_LAST_WRITE
+    assert f"has the byte {ON_DISK}" in failure.message
+
+
+@pytest.mark.parametrize("asked", [0, sequences.FREE])
+def test_the_rule_takes_the_range_of_a_search_from_the_caller(asked):
+    client, directory = opened(sequences.WORLDS[THREE])
+    client.on = Waiving(client.model, REPAIRED_3, list(Kind))
+    lookup = client.model.lookup
+    client.model.lookup = lambda parent, key_next, _first, _last, flags: lookup(parent, key_next, FIRST, FIRST, flags)
+    with pytest.raises(Violation, match=f"gives key {FIRST}"):
+        client.lookup(directory, asked, asked)
+
+
+def test_the_rule_takes_no_existing_element_for_a_new_one():
+    client, directory = opened(sequences.WORLDS[THREE])
+    existing, _ = client.lookup(directory, FIRST, FIRST)
+    arguments = {"cparent": directory, "supplied": None, "key": 8, "keybits": 0, "bytes": 1024}
+    with pytest.raises(Violation, match=f"gives element {FIRST} in place of new element"):
+        client.history.ends("create", arguments, (0, existing))
 
 
 def test_only_an_element_that_another_client_has_removed_may_vanish():
