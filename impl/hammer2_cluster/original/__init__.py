@@ -17,7 +17,7 @@ The parts that they share:
     votes         all other decisions, as pure functions that z3 proves too
     membership    applies them to the members of a cluster
     writes        the loop of a write, with its failed and late members; ``marks`` remembers those that lack it
-    searches      the same for lookups; ``matching`` collects their answers, and ``ascent`` keeps their lock order
+    searches      the same for lookups; ``matching`` collects their answers, and ``ascent`` restarts them from above
     as_of         reads from one validated member
     objects       chains and clusters
     chain_layer   the interface of the layer below

@@ -1,6 +1,7 @@
 """The repair searches_from_above: a search that must leave its block table starts again at the directory.
 
-The chain layer would ascend on one node while the client holds blocks on the others, which can deadlock.
+The chain layer would ascend on one node while the client holds blocks on the others, which can deadlock. This
+misses an ascent within one search, so several threads also need the duties in examples/repaired/README.md.
 """
 
 from hammer2_cluster.core.outcomes import deref
@@ -17,8 +18,8 @@ async def back_to_the_directory(
 ) -> None:
     """Move all parent slots back to the directory if the search would ascend on any node.
 
-    All nodes unlock before any locks again, which preserves the lock order. ``found`` holds the current elements of a
-    scan; they are unlocked first and locked again after the directory.
+    All nodes unlock before any locks again. ``found`` holds the current elements of a scan; they are unlocked first and
+    locked again after the directory, so another client can move them in between.
     """
     if found is not None:
         beg = min((chain.bref.key + 2**chain.bref.keybits for _, chain in found.members()), default=beg)

@@ -22,6 +22,8 @@ class Finding(NamedTuple):
     """The description of the fix."""
 
 
+_NEEDS_THE_DUTIES = "With several threads, callers must also keep the duties in examples/repaired/README.md."
+
 FINDINGS: dict[str, Finding] = {
     "F01": Finding(
         repair="fresh_focus",
@@ -499,7 +501,10 @@ FINDINGS: dict[str, Finding] = {
             "While it waits for the parent in the first slot, it still holds the children in the others. A descending "
             "client that holds all the parents then waits for one of those children."
         ),
-        mended="The child is unlocked in all slots before any parent is locked.",
+        mended=(
+            "The child is unlocked in all slots before any parent is locked. That can still deadlock if only some "
+            f"nodes have the child in a block table. {_NEEDS_THE_DUTIES}"
+        ),
     ),
     "F40": Finding(
         repair="superroot_parents",
@@ -523,7 +528,10 @@ FINDINGS: dict[str, Finding] = {
             "then locks the super-root, which is above it. This deadlocks with a descending client that holds the "
             "super-root and waits for the PFS root."
         ),
-        mended="The snapshot first locks the super-roots through parent(), and holds them until the end.",
+        mended=(
+            "The snapshot first locks the super-roots through parent(), and holds them until the end. If the PFS root "
+            f"is in a block table, that locks only the table, and can still deadlock. {_NEEDS_THE_DUTIES}"
+        ),
     ),
     "F42": Finding(
         repair="dated_snapshot",
@@ -550,7 +558,8 @@ FINDINGS: dict[str, Finding] = {
         ),
         mended=(
             "If a search would ascend on any node, it first unlocks all slots and the scan's elements. It then locks "
-            "the directory on all nodes and searches from there."
+            "the directory on all nodes and searches from there. A scan can still deadlock, or skip entries if its "
+            f"element is renamed while it is unlocked. {_NEEDS_THE_DUTIES}"
         ),
     ),
     "F44": Finding(

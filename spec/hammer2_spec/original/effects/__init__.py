@@ -5,7 +5,7 @@ Each file of operations has its rules in the module of the same name here. These
     entry          the state at the start of an operation, and its calls of the chain layer since then
     conservation   references, locks and clusters
     frames         the state that each operation must leave alone
-    lock_order     the order in which a client waits for locks
+    lock_order     the order in which one call waits for locks
     marks          the nodes that a write marks
     writing        the rules of every write
 

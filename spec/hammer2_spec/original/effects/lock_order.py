@@ -2,6 +2,15 @@
 
 It locks the copies of one element in the order of their nodes, and a directory before anything below it. A lock that
 it already holds, and that of a chain which it has created, need no wait. Locks may be released in any order.
+
+These rules judge one call of one client, and do not exclude a deadlock between threads:
+
+- They see the start and the result of a search, but no lock that the chain layer takes within it.
+- A block table stands for its directory, so holding a table while waiting for that directory can pass.
+- They excuse a held member that is below another held lock of its node.
+- ``inode_create`` counts as waiting only for the block that gets the new inode.
+
+Callers with several threads need the duties in examples/repaired/README.md, and the order in its lock_order.py.
 """
 
 from collections import Counter
@@ -73,7 +82,7 @@ def _is_below_a_held_lock(chain: ChainView, held: Collection[ChainView]) -> bool
 
 
 def a_directory_is_locked_before_anything_below_it(OLD: Old) -> bool:
-    """While the client waits for a directory, it holds no member that a descending client can reach from there."""
+    """While the client waits for a directory, it holds an entry of it only below a lock on that entry's node."""
     members = [chain for before in OLD.entry.before.values() for chain in before.members.values()]
     for awaited, held in waits(OLD):
         for member in held:
