@@ -1,0 +1,228 @@
+"""The search: run calls as threads under every schedule, and check each run.
+
+tree.py and chain_locks.py check each lock, reference and write as it happens. This file checks the end of a run:
+nothing is left locked or allocated, and the results and each unmarked node are as after a serial order of the calls.
+"""
+
+import traceback
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from itertools import permutations
+from typing import NamedTuple
+
+from filesystem import Refused
+from schedules import Choices, Schedule, all_schedules
+from serial_model import Element, Serial
+from tree import NO_ROOM, Block, Node, Tree, block, entries_of
+
+from hammer2_spec.vocabulary import Lookup, PfsType
+
+REFUSED = "refused"
+READING = ("lookup", "load", "walk", "scan")
+
+
+class Call(NamedTuple):
+    """A function of the callers. An argument that names an element of tree.py stands for its kept cluster."""
+
+    function: str
+    arguments: tuple[object, ...]
+
+
+CALLS = {
+    "lookup": Call("lookup", ("a", 1)),
+    "lookup-pfs": Call("lookup", ("super", 1)),
+    "load": Call("load", ("a", 1)),
+    "walk": Call("walk", ([4, 1],)),
+    "scan": Call("scan", ("a", 0, 0)),
+    "scan-shared": Call("scan", ("a", 0, Lookup.SHARED)),
+    "scan-unlocked": Call("scan", ("a", 0, Lookup.NOLOCK)),
+    "scan-from-gap": Call("scan", ("a", 5, Lookup.SHARED)),
+    "scan-root": Call("scan", ("root", 0, 0)),
+    "scan-b": Call("scan", ("b", 0, 0)),
+    "write": Call("write", ("a1",)),
+    "create": Call("create", ("a", 2)),
+    "create-refused": Call("create", ("a", NO_ROOM)),
+    "delete": Call("delete", ("a", 1)),
+    "unlink": Call("unlink", ("a1",)),
+    "rename": Call("rename", ("a", 1, "a", 10)),
+    "move": Call("rename", ("a", 1, "b", 3)),
+    "move-back": Call("rename", ("b", 1, "a", 3)),
+    "move-up": Call("rename", ("c", 5, "root", 12)),
+    "move-refused": Call("rename", ("a", 1, "b", NO_ROOM)),
+    "move-b-into-a": Call("rename", ("root", 6, "a", 12)),
+    "move-a-into-c": Call("rename", ("root", 4, "c", 12)),
+    "snapshot": Call("snapshot", ("3",)),
+    "disconnect": Call("disconnect", (0,)),
+    "disconnect-1": Call("disconnect", (1,)),
+}
+
+SMALL, LARGE = 3, 9
+"""Capacities. With small block tables, the super-root and directory a have an indirect block from the start."""
+LAYOUTS = {
+    "alike": (Node(PfsType.MASTER, SMALL),) * 3,
+    "unlike": (Node(PfsType.MASTER, SMALL), Node(PfsType.MASTER, LARGE), Node(PfsType.MASTER, SMALL)),
+    "flat": (Node(PfsType.MASTER, LARGE),) * 3,
+    "single": (Node(PfsType.MASTER, SMALL),),
+    "slave": (Node(PfsType.SLAVE, SMALL), Node(PfsType.MASTER, LARGE), Node(PfsType.MASTER, SMALL)),
+    "soft": (Node(PfsType.SOFT_MASTER, SMALL), Node(PfsType.MASTER, SMALL), Node(PfsType.SOFT_MASTER, LARGE)),
+    "soft-slave": (Node(PfsType.SOFT_SLAVE, SMALL), Node(PfsType.SOFT_MASTER, SMALL), Node(PfsType.MASTER, LARGE)),
+}
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """Calls that run as threads, after the ``earlier`` ones have run alone."""
+
+    calls: tuple[str, ...]
+    layout: str
+    preemptions: int = 2
+    faults: int = 0
+    earlier: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        earlier = f",after={'+'.join(self.earlier)}" if self.earlier else ""
+        return f"{'+'.join(self.calls)},{self.layout},preemptions={self.preemptions},faults={self.faults}{earlier}"
+
+    def threads(self) -> dict[str, Call]:
+        """Return the call of each thread."""
+        return {f"T{number} {name}": CALLS[name] for number, name in enumerate(self.calls, start=1)}
+
+
+class Outcome(NamedTuple):
+    """The result of each thread, the content of the PFS, and the keys of the super-root."""
+
+    results: dict[str, object]
+    root: Element
+    filesystems: set[int]
+
+
+class Failure(Exception):
+    """A run has failed. The message gives the reason, and then the schedule."""
+
+    def __init__(self, reason: str, schedule: Schedule) -> None:
+        lines = [reason, "", *(f"  {event}" for event in schedule.log)]
+        if schedule.exception is not None:
+            lines += ["", *"".join(traceback.format_exception(schedule.exception, limit=-4)).splitlines()]
+        super().__init__("\n".join(lines))
+        self.reason = reason
+        self.choices = schedule.choices
+
+
+def perform(function: Callable[..., object], call: Call, kept: Mapping[str, object]) -> object:
+    """Return the result of a call. Only the first two bytes of any data count."""
+    arguments = [kept.get(argument, argument) if isinstance(argument, str) else argument for argument in call.arguments]
+    try:
+        result = function(*arguments)
+    except Refused:
+        return REFUSED
+    return bytes(result[:2]) if isinstance(result, bytes | bytearray) else result
+
+
+def serial_outcomes(earlier: tuple[str, ...], threads: dict[str, Call]) -> list[Outcome]:
+    """Return the outcome of each order of the calls."""
+    outcomes = []
+    for order in permutations(threads):
+        model = Serial()
+        for name in earlier:
+            perform(getattr(model, CALLS[name].function), CALLS[name], model.kept)
+        results = {}
+        for thread in order:
+            results[thread] = perform(getattr(model, threads[thread].function), threads[thread], model.kept)
+        outcomes.append(Outcome(results, model.kept["root"], set(model.kept["super"].entries)))
+    return outcomes
+
+
+def leak(tree: Tree) -> str | None:
+    """Return the first thing that the calls have not released."""
+    for chain in tree.blocks:
+        if chain.locks:
+            return f"{chain} is left locked"
+        if chain.refs:
+            return f"{chain} is left with a reference"
+    return "a cluster is left allocated" if tree.allocated else None
+
+
+def content_of(chain: Block) -> Element:
+    """Return one node's copy of an element."""
+    return Element(chain.stored[:2], {key: content_of(entry) for key, entry in entries_of(chain).items()})
+
+
+def slots_with(tree: Tree, *roles: int) -> set[int]:
+    """Return the nodes that have one of these roles."""
+    return {slot for slot, node in enumerate(tree.nodes) if node.role in roles}
+
+
+def filesystems_of(tree: Tree) -> set[int]:
+    """Return the keys that a majority of the masters, or any soft master, has in its super-root."""
+    soft_masters = slots_with(tree, PfsType.SOFT_MASTER)
+    writers = soft_masters or slots_with(tree, PfsType.MASTER)
+    copies = Counter(key for slot in writers for key in entries_of(block(tree.super_roots.member(slot))))
+    return {key for key in copies if soft_masters or 2 * copies[key] > len(writers)}
+
+
+def may_be_refused(tree: Tree, call: Call) -> bool:
+    """Return whether faults excuse a refusal. They do not while a majority of the masters decides, and is healthy."""
+    if slots_with(tree, PfsType.SOFT_MASTER) or "super" in call.arguments:
+        return bool(tree.faulted)  # the focus decides alone
+    masters = slots_with(tree, PfsType.MASTER)
+    return 2 * len(masters - tree.faulted) <= len(masters)
+
+
+def wrong_outcome(scenario: Scenario, tree: Tree, results: dict[str, object]) -> str | None:
+    """Compare the end of a run with the serial orders, in which a read that faults have stopped takes no part."""
+    current = slots_with(tree, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE) or set(range(len(tree.nodes)))
+    roots = [content_of(block(tree.root.member(slot))) for slot in sorted(current - tree.pfs.behind)]
+    if any(root != roots[0] for root in roots):
+        return "the unmarked nodes differ"
+
+    threads, compared = {}, {}
+    for thread, call in scenario.threads().items():
+        if results[thread] != REFUSED or not may_be_refused(tree, call):
+            threads[thread], compared[thread] = call, results[thread]
+        elif call.function not in READING:
+            return None  # any part of such a write may stand, so no serial order predicts the rest
+
+    expected = serial_outcomes(scenario.earlier, threads)
+    alike = [outcome for outcome in expected if outcome.results == compared]
+    if not alike:
+        lines = ["no serial order has these results", f"the run has {compared}"]
+        return "\n".join(lines + [f"one order has {outcome.results}" for outcome in expected])
+    for outcome in alike:
+        if all(root == outcome.root for root in roots) and filesystems_of(tree) == outcome.filesystems:
+            return None
+    return "no serial order with these results leaves this content"
+
+
+def run(scenario: Scenario, callers: object, tree: Tree) -> None:
+    """Run a scenario under the tree's schedule, and raise a Failure if a check fails."""
+    schedule = tree.schedule
+
+    def start(threads: dict[str, Call], preemptions: int, faults: int) -> dict[str, object]:
+        functions: dict[str, Callable[[], object]] = {}
+        for thread, call in threads.items():
+            is_event = call.function == "disconnect"
+            function = tree.disconnect if is_event else partial(getattr(callers, call.function), tree)
+            functions[thread] = partial(perform, function, call, tree.kept)
+        results = schedule.run(functions, preemptions, faults)
+        reason = schedule.failure or leak(tree)
+        if reason is not None:
+            raise Failure(reason, schedule)
+        return results
+
+    for name in scenario.earlier:
+        start({f"earlier {name}": CALLS[name]}, preemptions=0, faults=0)
+    reason = wrong_outcome(scenario, tree, start(scenario.threads(), scenario.preemptions, scenario.faults))
+    if reason is not None:
+        raise Failure(reason, schedule)
+
+
+def search(scenario: Scenario, callers: object, layer: type[Tree] = Tree, only: Choices | None = None) -> int:
+    """Run all schedules of a scenario, or only one, and return their number. The first Failure ends the search."""
+    schedules: Iterable[Schedule] = all_schedules() if only is None else [Schedule(only)]
+    count = 0
+    for schedule in schedules:
+        run(scenario, callers, layer(LAYOUTS[scenario.layout], schedule))
+        count += 1
+    return count

@@ -1,0 +1,188 @@
+"""Run functions as threads, one at a time, under every schedule with a few preemptions and faults.
+
+A run is a series of choices: which thread goes on, and whether a fault occurs. Option 0 is always the quiet one,
+so a schedule is known by the few steps at which it takes another option.
+"""
+
+import ctypes
+import time
+import traceback
+from collections import deque
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from threading import Lock, Thread
+from typing import NoReturn
+
+MAX_STEPS = 2000
+MAX_CPU_SECONDS = 3
+"""The limits of one run. A run needs some hundred steps and some milliseconds, unless it has an endless loop."""
+MODEL_FILES = ("schedules.py", "chain_locks.py", "tree.py")
+
+Choices = dict[int, int]
+"""The option at each step that does not take option 0."""
+
+
+class Stopped(BaseException):
+    """Ends a thread after a failure."""
+
+
+class Endless(Exception):
+    """A thread has used up the CPU time of its run."""
+
+
+def position() -> str:
+    """Return the line from which the running thread has called the chain layer."""
+    for frame, line in traceback.walk_stack(None):
+        file = Path(frame.f_code.co_filename).name
+        if file not in MODEL_FILES:
+            return f"{file}:{line}"
+    return "the start"
+
+
+class Schedule:
+    """One run. Only the thread that has been handed its baton runs."""
+
+    def __init__(self, choices: Choices) -> None:
+        self.choices = choices
+        self.options: list[int] = []
+        """The number of options at each step so far."""
+        self.log: list[str] = []
+        """The switches and faults so far, for the report of a failure."""
+        self.failure: str | None = None
+        self.exception: Exception | None = None
+        self.current = ""
+        """The name of the running thread."""
+        self._preemptions = self._faults = 0
+        self._waiting: dict[str, Callable[[], bool]] = {}
+        self._batons: dict[str, Lock] = {}
+        self._end = Lock()
+
+    # For the threads
+
+    def fail(self, message: str) -> NoReturn:
+        """End the run. Only the first failure counts, because a stopped thread may cause others."""
+        if self.failure is None:
+            self.failure = message
+            self.log.append(f"{self.current} stops at {position()}")
+        raise Stopped
+
+    def step(self, options: int = 1) -> int:
+        """Return the option that this schedule takes here."""
+        if self.failure is not None:
+            raise Stopped
+        if len(self.options) == MAX_STEPS:
+            self.fail("a call does not end")
+        option = self.choices.get(len(self.options), 0)
+        if option >= options:
+            self.fail("the schedule does not fit this code; search again without --schedule")
+        self.options.append(options)
+        return option
+
+    def has_fault(self, fault: str) -> bool:
+        """Return whether this fault occurs now."""
+        if not self.step(2 if self._faults else 1):
+            return False
+        self._faults -= 1
+        self.log.append(f"{self.current} meets a fault at {position()}: {fault}")
+        return True
+
+    def pause(self, action: str) -> None:
+        """Offer a preemption before an action."""
+        others = self._ready() if self._preemptions else []
+        option = self.step(1 + len(others))
+        if option:
+            self._preemptions -= 1
+            self.log.append(f"{self.current} is preempted at {position()}, before it {action}")
+            self._sleep(lambda: True, others[option - 1])
+
+    def wait(self, reason: str, is_ready: Callable[[], bool]) -> None:
+        """Let other threads run until the condition holds."""
+        self.log.append(f"{self.current} waits at {position()} for {reason}")
+        self._sleep(is_ready, self._choose_a_thread())
+
+    def _ready(self) -> list[str]:
+        return [thread for thread in sorted(self._waiting) if self._waiting[thread]()]
+
+    def _choose_a_thread(self) -> str:
+        ready = self._ready()
+        if not ready:
+            self.failure = self.failure or "deadlock"
+            raise Stopped
+        return ready[self.step(len(ready))]
+
+    def _hand_over(self, thread: str) -> None:
+        self.current = thread
+        self.log.append(f"{thread} runs")
+        del self._waiting[thread]
+        self._batons[thread].release()
+
+    def _sleep(self, is_ready: Callable[[], bool], successor: str) -> None:
+        sleeper = self.current
+        self._waiting[sleeper] = is_ready
+        self._hand_over(successor)
+        self._await_the_baton(sleeper)
+
+    def _await_the_baton(self, thread: str) -> None:
+        self._batons[thread].acquire()
+        if self.failure is not None:
+            raise Stopped
+
+    # For the search
+
+    def run(self, functions: dict[str, Callable[[], object]], preemptions: int, faults: int) -> dict[str, object]:
+        """Run each function in a thread of that name, and return the results. They are void if ``failure`` is set."""
+        self._preemptions, self._faults = preemptions, faults
+        results: dict[str, object] = {}
+        threads = {}
+        for name, function in functions.items():
+            self._waiting[name] = lambda: True
+            self._batons[name] = Lock()
+            self._batons[name].acquire()
+            threads[name] = Thread(target=self._main, args=(name, function, results), daemon=True)
+            threads[name].start()
+
+        self._end = Lock()
+        self._end.acquire()
+        deadline = time.process_time() + MAX_CPU_SECONDS
+        self._hand_over(self._choose_a_thread())
+        while not self._end.acquire(timeout=0.5):
+            if time.process_time() > deadline:  # a loop that takes no step can only be interrupted from outside
+                running = ctypes.c_ulong(threads[self.current].ident or 0)
+                ctypes.pythonapi.PyThreadState_SetAsyncExc(running, ctypes.py_object(Endless))
+
+        for name, thread in threads.items():
+            if name in self._waiting:  # only after a failure
+                self.current = name
+                self._batons[name].release()
+            thread.join()
+        return results
+
+    def _main(self, name: str, function: Callable[[], object], results: dict[str, object]) -> None:
+        try:
+            self._await_the_baton(name)
+            results[name] = function()
+            self.log.append(f"{name} ends with {results[name]!r}")
+            if self._waiting:
+                self._hand_over(self._choose_a_thread())
+                return
+        except Stopped:
+            pass
+        except Exception as exception:  # noqa: BLE001 - the search reports it
+            if self.failure is None:
+                self.failure = (
+                    "a call does not end" if isinstance(exception, Endless) else f"{name} raises an exception"
+                )
+                self.exception = exception
+        if name not in self._waiting:  # the other threads of a failed run are only being stopped
+            self._end.release()
+
+
+def all_schedules() -> Iterator[Schedule]:
+    """Yield each schedule once, those with the fewest choices first. Each must be run before the next is taken."""
+    pending: deque[Choices] = deque([{}])
+    while pending:
+        schedule = Schedule(pending.popleft())
+        yield schedule
+        for step in range(max(schedule.choices, default=-1) + 1, len(schedule.options)):
+            for option in range(1, schedule.options[step]):
+                pending.append(schedule.choices | {step: option})

@@ -1,0 +1,363 @@
+"""Each of these duties is needed: a scenario passes with the duty, and fails without it."""
+
+from dataclasses import replace
+from functools import partial
+from types import SimpleNamespace
+
+import accessors
+import ascent
+import callers
+import failures
+import locking
+import lookups
+import pytest
+import snapshots
+import topology
+import writes
+from callers import EXCLUSIVE, Held, check, copy_of, find, take_guard
+from chain_locks import ChainLocks
+from interleave import LAYOUTS, Failure, Scenario, run
+from memory import Memory
+from schedules import Schedule, all_schedules
+from structures import Blockref, Item
+from tree import JUNK, Tree
+
+from hammer2_spec.vocabulary import CHAIN_DAMAGED, INODE_BYTES, KEY_MAX, BrefType, Error, Lookup, PfsType, Resolve
+
+DEADLOCK = "deadlock"
+WRONG_RESULT = "no serial order has these results"
+WRONG_CONTENT = "no serial order with these results leaves this content"
+
+
+class UncheckedLocks(ChainLocks):
+    def check_the_order(self, chain, mode):
+        """Let a wrong order go on, so that a test shows its harm."""
+
+
+class Unchecked(Tree):
+    locks_type = UncheckedLocks
+
+    def __init__(self, nodes, schedule):
+        super().__init__(nodes, schedule)
+        self.locks = self.locks_type(schedule, self.pfs, self.path_of)
+
+
+def fails_with(reason, scenario, functions=callers, layer=Unchecked):
+    """Return whether any schedule fails for this reason."""
+    for schedule in all_schedules():
+        try:
+            run(scenario, functions, layer(LAYOUTS[scenario.layout], schedule))
+        except Failure as failure:
+            if failure.reason.startswith(reason):
+                return True
+    return False
+
+
+# Careless replacements for the functions of callers.py
+
+
+def lock_the_kept_cluster(held, inode, _mode):
+    check(locking.lock(held.below, inode, Resolve.ALWAYS | Resolve.SHARED))
+    return held.add(inode)
+
+
+def scan_without_a_guard(below, directory, key_beg, flags):
+    keys = []
+    with Held(below) as held:
+        cparent = held.add(lookups.lookup_init(below, directory, flags))
+        entry, key_next = lookups.lookup(below, cparent, 0, key_beg, KEY_MAX, flags)
+        while entry is not None:
+            keys.append(accessors.bref(entry).key)
+            entry, key_next = lookups.next(below, cparent, entry, key_next, key_next, KEY_MAX, flags)
+        check(cparent.error)
+    return keys
+
+
+def guard_shared(held, inode, _mode):
+    return take_guard(held, inode, Lookup.SHARED)
+
+
+def unlink_with_the_file_first(below, file):
+    with Held(below) as held:
+        take_guard(held, file, EXCLUSIVE)
+        cparent, cluster = callers.lock_with_parent(held, file)
+        check(topology.delete(below, cparent, cluster, 0))
+
+
+def create_beside_a_found_entry(below, directory, key):
+    with Held(below) as held:
+        guard = take_guard(held, directory, EXCLUSIVE)
+        cparent = copy_of(held, guard, EXCLUSIVE)
+        find(held, cparent, 1, EXCLUSIVE)
+        held.release(cparent)
+        error, created = topology.create(below, callers.find_room(held, guard, key), None, key, 0, BrefType.DATA, 2, 0)
+        check(error)
+        held.add(created)
+        callers.increment(held, copy_of(held, guard, EXCLUSIVE), 0)
+
+
+def parent_without_a_guard(held, file):
+    cluster = held.add(lookups.lookup_init(held.below, file, EXCLUSIVE))
+    return held.add(ascent.parent(held.below, cluster)), cluster
+
+
+def guard_the_first_place(held, file):
+    directory, key = held.below.place_of(file)
+    return take_guard(held, directory, EXCLUSIVE), key
+
+
+def snapshot_without_a_guard(below, name):
+    with Held(below) as held:
+        check(snapshots.snapshot(below, held.add(lookups.lookup_init(below, below.root, EXCLUSIVE)), name))
+
+
+def guard_without_the_root(held, source, target):
+    return take_guard(held, source, EXCLUSIVE), take_guard(held, target, EXCLUSIVE)
+
+
+def guard_without_the_paths(held, source, target):
+    take_guard(held, held.below.root, EXCLUSIVE)
+    return guard_without_the_root(held, source, target)
+
+
+def attach_without_a_copy(held, cparent, entry, key):
+    return topology.rename(held.below, cparent, entry, 0, Blockref(key=key))
+
+
+def write_with_one_modsync(below, file):
+    with Held(below) as held:
+        cluster = copy_of(held, take_guard(held, file, EXCLUSIVE), EXCLUSIVE)
+        for offset in (0, 1):
+            check(writes.modify(below, cluster, 0))
+            accessors.wdata(cluster)[offset] += 1
+        check(writes.modsync(below, cluster))
+
+
+def neglect(name, function, replacement, scenario, reason):
+    return pytest.param(function, replacement, scenario, reason, id=name)
+
+
+NEGLECTS = [
+    neglect(
+        "a-guard-is-a-cluster-of-its-own",
+        "take_guard",
+        lock_the_kept_cluster,
+        Scenario(("lookup", "lookup"), "single", preemptions=1),
+        "T2 lookup raises an exception",
+    ),
+    neglect(
+        "a-scan-skips-no-entry",
+        "scan",
+        scan_without_a_guard,
+        Scenario(("scan-shared", "rename"), "single", preemptions=1),
+        f"{WRONG_RESULT}\nthe run has {{'T1 scan-shared': [0, 1],",
+    ),
+    neglect(
+        "a-scan-does-not-deadlock",
+        "scan",
+        scan_without_a_guard,
+        Scenario(("scan", "lookup"), "alike", preemptions=1),
+        DEADLOCK,
+    ),
+    neglect(
+        "a-copy-has-the-mode-of-its-guard",
+        "take_guard",
+        guard_shared,
+        Scenario(("write", "write"), "single", preemptions=1),
+        DEADLOCK,
+    ),
+    neglect(
+        "a-directory-is-locked-before-its-entry",
+        "unlink",
+        unlink_with_the_file_first,
+        Scenario(("unlink", "lookup"), "single", preemptions=1),
+        DEADLOCK,
+    ),
+    neglect(
+        "a-found-entry-is-unlocked-before-an-insertion",
+        "create",
+        create_beside_a_found_entry,
+        Scenario(("create", "write"), "unlike", preemptions=1, faults=1),
+        DEADLOCK,
+    ),
+    neglect(
+        "parent-needs-a-guard",
+        "lock_with_parent",
+        parent_without_a_guard,
+        Scenario(("unlink", "lookup"), "unlike", preemptions=1),
+        DEADLOCK,
+    ),
+    neglect(
+        "parent-needs-the-directory-of-every-member",
+        "is_below",
+        lambda _guard, _cluster: True,
+        Scenario(("unlink", "move"), "flat", preemptions=1, earlier=("disconnect", "move")),
+        DEADLOCK,
+    ),
+    neglect(
+        "the-place-is-read-again-under-the-guard",
+        "guard_the_directory_of",
+        guard_the_first_place,
+        Scenario(("unlink", "move"), "single", preemptions=1),
+        WRONG_RESULT,
+    ),
+    neglect(
+        "a-snapshot-guards-the-super-roots",
+        "snapshot",
+        snapshot_without_a_guard,
+        Scenario(("snapshot", "lookup-pfs"), "single", preemptions=1),
+        DEADLOCK,
+    ),
+    neglect(
+        "a-move-guards-the-root",
+        "guard_both_paths",
+        guard_without_the_root,
+        Scenario(("move", "move-back"), "single", preemptions=1),
+        DEADLOCK,
+    ),
+    neglect(
+        "a-move-guards-both-paths",
+        "guard_both_paths",
+        guard_without_the_paths,
+        Scenario(("move-up", "scan-b"), "single", preemptions=1),
+        DEADLOCK,
+    ),
+    neglect(
+        "a-move-guards-its-entry",
+        "attach",
+        attach_without_a_copy,
+        Scenario(("move-refused",), "alike", preemptions=0),
+        WRONG_CONTENT,
+    ),
+    neglect(
+        "only-accessors-come-between-an-edit-and-modsync",
+        "write",
+        write_with_one_modsync,
+        Scenario(("write", "disconnect"), "flat", preemptions=1),
+        WRONG_CONTENT,
+    ),
+]
+
+
+@pytest.mark.parametrize(("function", "replacement", "scenario", "reason"), NEGLECTS)
+def test_a_duty_of_the_callers(function, replacement, scenario, reason, monkeypatch, assert_all_schedules_pass):
+    assert_all_schedules_pass(scenario, callers)
+    monkeypatch.setattr(callers, function, replacement)
+    assert fails_with(reason, scenario)
+
+
+def test_a_guard_has_every_unmarked_soft_member(monkeypatch, assert_all_schedules_pass):
+    scenario = Scenario(("walk",), "soft", preemptions=0, faults=1)
+    assert_all_schedules_pass(scenario, callers)
+    monkeypatch.setattr(callers, "lacks_a_soft_member", lambda _cluster: False)
+    assert fails_with("rule 2", scenario, layer=Tree)
+
+
+@pytest.mark.parametrize(
+    ("function", "replacement", "calls"),
+    [
+        pytest.param("lock_with_parent", parent_without_a_guard, ("unlink", "lookup"), id="F39-order"),
+        pytest.param("lock_with_parent", parent_without_a_guard, ("unlink", "move"), id="F39-retry"),
+        pytest.param("snapshot", snapshot_without_a_guard, ("snapshot", "lookup-pfs"), id="F41"),
+    ],
+)
+def test_without_indirect_blocks_a_repair_needs_no_guard(
+    function, replacement, calls, monkeypatch, assert_all_schedules_pass
+):
+    monkeypatch.setattr(callers, function, replacement)
+    assert_all_schedules_pass(Scenario(calls, "flat", preemptions=1), callers, Unchecked)
+
+
+# The duties of the chain layer
+
+
+class QueuingLocks(UncheckedLocks):
+    def must_queue(self, _chain, _mode):
+        return True
+
+
+class Queuing(Unchecked):
+    locks_type = QueuingLocks
+
+
+class Reloading(Tree):
+    def load(self, chain):
+        if chain.data is None:
+            chain.error = 0
+        super().load(chain)
+
+
+def test_a_thread_never_waits_for_a_chain_that_it_has(assert_all_schedules_pass):
+    scenario = Scenario(("lookup", "create"), "single", preemptions=1)
+    assert_all_schedules_pass(scenario, callers)
+    assert fails_with(DEADLOCK, scenario, layer=Queuing)
+
+
+def test_a_failed_load_is_repeated_only_after_the_last_unlock(assert_all_schedules_pass):
+    """A fault on the only node excuses a refusal, but not the answer that the file is absent."""
+    scenario = Scenario(("lookup", "lookup"), "single", preemptions=1, faults=1)
+    assert_all_schedules_pass(scenario, callers)
+    assert fails_with(f"{WRONG_RESULT}\nthe run has {{'T1 lookup': None", scenario, layer=Reloading)
+
+
+# The duties of one thread
+
+
+def run_alone(tree, function):
+    results = tree.schedule.run({"T1": function}, preemptions=0, faults=0)
+    assert tree.schedule.failure is None, tree.schedule.exception
+    return results["T1"]
+
+
+class Unverified(Tree):
+    def chain_modify(self, chain, flags):
+        if chain.data is None:
+            chain.data = bytearray(chain.stored)
+        super().chain_modify(chain, flags)
+
+
+@pytest.mark.parametrize(("layer", "expected"), [(Tree, b"b1"), (Unverified, b"@?")])
+def test_a_modify_verifies_the_block_that_it_loads(layer, expected):
+    tree = layer(LAYOUTS["flat"], Schedule({}))
+    file = tree.kept["a1"]
+    file.member(0).stored, file.member(0).fits_its_check_code = JUNK, False
+
+    def edit_without_an_earlier_load():
+        cluster = locking.copy(tree, file)
+        check(locking.lock(tree, cluster, Resolve.NEVER | Resolve.NOREF))
+        callers.increment(SimpleNamespace(below=tree), cluster, 0)
+        locking.unlock(tree, cluster)
+
+    run_alone(tree, edit_without_an_earlier_load)
+    assert [file.member(slot).stored for slot in (1, 2)] == [expected, expected]
+
+
+class FailingSuperRoot(Tree):
+    def chain_modify(self, chain, flags):
+        super().chain_modify(chain, flags)
+        if chain is self.super_roots.member(0):
+            chain.data, chain.error = None, Error.IO
+
+
+class InsertingDirectly(FailingSuperRoot):
+    def insert_inode(self, cparent, key, flags):
+        child = Item()
+        error = self.chain_create(cparent.array[0], child, None, key, 0, BrefType.INODE, INODE_BYTES, flags)
+        return None if error else locking.from_chain(self, child.chain)
+
+
+@pytest.mark.parametrize(("layer", "flag"), [(FailingSuperRoot, CHAIN_DAMAGED), (InsertingDirectly, 0)])
+def test_inode_create_flags_a_damaged_super_root_only_if_it_uses_create(layer, flag):
+    tree = layer(LAYOUTS["flat"], Schedule({}))
+    run_alone(tree, partial(callers.snapshot, tree, "3"))
+    assert tree.super_roots.member(0).flags & CHAIN_DAMAGED == flag
+
+
+def test_two_outvoted_masters_stop_without_a_mark_until_a_resync():
+    nodes = Memory([PfsType.MASTER] * 2)
+    nodes.disks[1] = replace(nodes.disks[1], tid=0)  # the content is the same
+    nodes.remount(1)
+    assert lookups.lookup_init(nodes, nodes.root, 0) is None
+    assert nodes.pfs.behind == set()
+    assert failures.resync(nodes, nodes.pfs, 1) == 0
+    assert lookups.lookup_init(nodes, nodes.root, 0) is not None
