@@ -55,8 +55,16 @@ CALLS = {
     "move-a-into-c": Call("rename", ("root", 4, "c", 12)),
     "snapshot": Call("snapshot", ("3",)),
     "disconnect": Call("disconnect", (0,)),
-    "disconnect-1": Call("disconnect", (1,)),
 }
+SPECIAL_CALLS = {
+    "disconnect-1": Call("disconnect", (1,)),
+    "lookup-8": Call("lookup", ("a", 8)),
+    "rename-4-to-1": Call("rename", ("a", 4, "a", 1)),
+    "rename-4-to-7": Call("rename", ("a", 4, "a", 7)),
+    "rename-in-b": Call("rename", ("b", 3, "b", 5)),
+}
+"""Single scenarios need these. They are not among the pairs of all calls."""
+EVERY_CALL = CALLS | SPECIAL_CALLS
 
 SMALL, LARGE = 3, 9
 """Capacities. With small block tables, the super-root and directory a have an indirect block from the start."""
@@ -87,7 +95,7 @@ class Scenario:
 
     def threads(self) -> dict[str, Call]:
         """Return the call of each thread."""
-        return {f"T{number} {name}": CALLS[name] for number, name in enumerate(self.calls, start=1)}
+        return {f"T{number} {name}": EVERY_CALL[name] for number, name in enumerate(self.calls, start=1)}
 
 
 class Outcome(NamedTuple):
@@ -126,7 +134,7 @@ def serial_outcomes(earlier: tuple[str, ...], threads: dict[str, Call]) -> list[
     for order in permutations(threads):
         model = Serial()
         for name in earlier:
-            perform(getattr(model, CALLS[name].function), CALLS[name], model.kept)
+            perform(getattr(model, EVERY_CALL[name].function), EVERY_CALL[name], model.kept)
         results = {}
         for thread in order:
             results[thread] = perform(getattr(model, threads[thread].function), threads[thread], model.kept)
@@ -212,7 +220,7 @@ def run(scenario: Scenario, callers: object, tree: Tree) -> None:
         return results
 
     for name in scenario.earlier:
-        start({f"earlier {name}": CALLS[name]}, preemptions=0, faults=0)
+        start({f"earlier {name}": EVERY_CALL[name]}, preemptions=0, faults=0)
     reason = wrong_outcome(scenario, tree, start(scenario.threads(), scenario.preemptions, scenario.faults))
     if reason is not None:
         raise Failure(reason, schedule)

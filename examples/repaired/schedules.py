@@ -5,6 +5,7 @@ so a schedule is known by the few steps at which it takes another option.
 """
 
 import ctypes
+import sys
 import time
 import traceback
 from collections import deque
@@ -26,10 +27,6 @@ class Stopped(BaseException):
     """Ends a thread after a failure."""
 
 
-class Endless(Exception):
-    """A thread has used up the CPU time of its run."""
-
-
 def position() -> str:
     """Return the line from which the running thread has called the chain layer."""
     for frame, line in traceback.walk_stack(None):
@@ -49,7 +46,7 @@ class Schedule:
         self.log: list[str] = []
         """The switches and faults so far, for the report of a failure."""
         self.failure: str | None = None
-        self.exception: Exception | None = None
+        self.exception: BaseException | None = None
         self.current = ""
         """The name of the running thread."""
         self._preemptions = self._faults = 0
@@ -63,6 +60,7 @@ class Schedule:
         """End the run. Only the first failure counts, because a stopped thread may cause others."""
         if self.failure is None:
             self.failure = message
+            self.exception = sys.exception()  # the thread may be cleaning up after the real cause
             self.log.append(f"{self.current} stops at {position()}")
         raise Stopped
 
@@ -147,8 +145,9 @@ class Schedule:
         self._hand_over(self._choose_a_thread())
         while not self._end.acquire(timeout=0.5):
             if time.process_time() > deadline:  # a loop that takes no step can only be interrupted from outside
+                self.failure = "a call does not end"
                 running = ctypes.c_ulong(threads[self.current].ident or 0)
-                ctypes.pythonapi.PyThreadState_SetAsyncExc(running, ctypes.py_object(Endless))
+                ctypes.pythonapi.PyThreadState_SetAsyncExc(running, ctypes.py_object(Stopped))
 
         for name, thread in threads.items():
             if name in self._waiting:  # only after a failure
@@ -169,9 +168,7 @@ class Schedule:
             pass
         except Exception as exception:  # noqa: BLE001 - the search reports it
             if self.failure is None:
-                self.failure = (
-                    "a call does not end" if isinstance(exception, Endless) else f"{name} raises an exception"
-                )
+                self.failure = f"{name} raises an exception"
                 self.exception = exception
         if name not in self._waiting:  # the other threads of a failed run are only being stopped
             self._end.release()

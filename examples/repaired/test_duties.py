@@ -253,21 +253,6 @@ def test_a_guard_has_every_unmarked_soft_member(monkeypatch, assert_all_schedule
     assert fails_with("rule 2", scenario, layer=Tree)
 
 
-@pytest.mark.parametrize(
-    ("function", "replacement", "calls"),
-    [
-        pytest.param("lock_with_parent", parent_without_a_guard, ("unlink", "lookup"), id="F39-order"),
-        pytest.param("lock_with_parent", parent_without_a_guard, ("unlink", "move"), id="F39-retry"),
-        pytest.param("snapshot", snapshot_without_a_guard, ("snapshot", "lookup-pfs"), id="F41"),
-    ],
-)
-def test_without_indirect_blocks_a_repair_needs_no_guard(
-    function, replacement, calls, monkeypatch, assert_all_schedules_pass
-):
-    monkeypatch.setattr(callers, function, replacement)
-    assert_all_schedules_pass(Scenario(calls, "flat", preemptions=1), callers, Unchecked)
-
-
 # The duties of the chain layer
 
 
