@@ -1,7 +1,7 @@
 """Calls of a filesystem that are safe in several threads. The README gives the reason for each duty that they keep.
 
-A *guard* is a locked cluster that is passed only to ``lookup_init`` and ``unlock``, so it neither moves nor loses a
-member. A call guards a directory or a file, works on copies of the guard, and unlocks the guard last.
+A *guard* is a locked cluster that is passed only to ``lookup_init``, ``unlock`` and the accessors, so it neither moves
+nor loses a member. A call guards a directory or a file, works on copies of the guard, and unlocks the guard last.
 The clusters that a call gets as arguments are the kept clusters of inodes.
 """
 
