@@ -15,7 +15,7 @@ from tests.support.paths import ROOT
 pytestmark = pytest.mark.long
 
 EXAMPLE = ROOT / "examples" / "repaired"
-MARK = "pfs.behind |= to_mark(unmarked, unmarked & set(took), unmarked & set(touched))"
+MARK = "pfs.behind |= new_marks(pfs, took, touched)"
 RULE = "nodes - took if took else touched"
 FLUSH = "    flush(disks, pfs, is_soft)"
 COPY = "error = disks.copy(source, slot)"
@@ -44,7 +44,10 @@ def failing_steps(folder, bug, *options):
     name, old, new = WEAKER_RULES[bug]
     file = shutil.copytree(EXAMPLE, folder / "copy", ignore=shutil.ignore_patterns("__pycache__")) / name
     assert file.read_text().count(old) == 1
-    file.write_text(file.read_text().replace(old, new))
+    text = file.read_text().replace(old, new)
+    if name == "marks.py":  # its contracts would fail before an invariant does
+        text = re.sub(r"@icontract.*\n", "", text)
+    file.write_text(text)
     command = [sys.executable, "-m", "pytest", "-rN", "copy", *options]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     assert re.search(r"(?m)^E .*(AssertionError|ViolationError)", done.stdout), done.stdout
@@ -61,15 +64,16 @@ def test_the_search_refutes_a_weaker_rule_within_ten_steps(bug, tmp_path):
     assert 0 < len(failing_steps(tmp_path, bug, "-k", "MMM")) <= 10
 
 
-def test_the_tutorial_loses_a_write(tmp_path):
+def test_the_tutorial_breaks_the_vote_and_loses_a_write(tmp_path):
     page = (ROOT / "docs/tutorial/first-steps.md").read_text()
-    passing, failing, program = re.findall(r"(?s)```(?:sh|python)\n(.*?)```", page)
+    breaking, refutation, passing, failing, program = re.findall(r"(?s)```(?:sh|text|python)\n(.*?)```", page)
     shutil.copytree(EXAMPLE, tmp_path / "examples/repaired")
     environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
 
     def run(*command, folder=tmp_path):
         return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False).stdout
 
+    assert run("/bin/sh", "-c", breaking).startswith(refutation)
     assert "1 passed" in run("/bin/sh", "-c", passing)
     assert "lacks the last write, and has no mark" in run("/bin/sh", "-c", failing)
     program = f"from test_machine import *\n{program}state.unlock(); state.lock(); print(accessors.rdata(state.file))"

@@ -1,12 +1,33 @@
-"""Run the plain port as conform does, but without a pipe."""
+"""Edit a copy of the plain port, or run it as conform does, but without a pipe."""
+
+import shutil
 
 import msgspec
+import pytest
 
 from hammer2_oracle.conform.port.examination import Failed
 from hammer2_oracle.conform.port.messages import AskedCall, Done
 from hammer2_oracle.operations.recorded import Diverged
+from hammer2_proofs.engines.mutation.injection import edited_text
+from hammer2_proofs.support.paths import PLAIN_PORT
 
 CALL, REPLY, PLAIN = msgspec.json.Decoder(AskedCall), msgspec.json.Decoder(Done), msgspec.json.Decoder()
+
+
+def copy_of_the_port(parent, *edits):
+    """Return the folder of a copy with these edits, whose places name the port's modules."""
+    folder = shutil.copytree(PLAIN_PORT, parent / "copy", ignore=shutil.ignore_patterns("__pycache__", ".*"))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.syspath_prepend(PLAIN_PORT)
+        for module in {edit.module for edit in edits}:
+            (folder / f"{module}.py").write_text(edited_text(*(edit for edit in edits if edit.module == module)))
+    return folder
+
+
+def replace_once(file, old, new):
+    text = file.read_text()
+    assert text.count(old) == 1, old
+    file.write_text(text.replace(old, new))
 
 
 class InProcess:

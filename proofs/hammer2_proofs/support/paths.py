@@ -12,6 +12,8 @@ INSTALLED: Final = (_PACKAGE / "data").is_dir()
 ROOT: Final = _PACKAGE.parent if INSTALLED else _PACKAGE.parents[1]
 """The checkout, or the directory that the packages are installed in."""
 DATA: Final = (_PACKAGE if INSTALLED else ROOT) / "data"
+EXAMPLES: Final = (DATA if INSTALLED else ROOT) / "examples"
+PLAIN_PORT: Final = EXAMPLES / "repaired"
 RESULTS: Final = _PACKAGE / "results"
 
 

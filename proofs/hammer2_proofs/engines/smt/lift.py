@@ -267,11 +267,11 @@ class Lifter(Expressions):
     def _for(self, node: ast.For, here: Here) -> Flow:
         """Unroll a loop. Each round starts from the merge of the previous round's normal end and its continues."""
         flow = Flow(True, here.names)
-        for element in self.sequence(node.iter, here):
+        for is_present, element in self.items(node.iter, here, ordered=True):
             if flow.onward is False:
                 break
-            names = {**flow.names, **self.bind(node.target, element, here.source)}
-            step = self._block(node.body, Here(here.source, names, here.path).under(flow.onward))
+            before = Here(here.source, flow.names, here.path).under(flow.onward)
+            step = self._round(node, is_present, element, before)
             arriving = list(step.continues)
             if step.onward is not False:
                 arriving.append((step.onward, step.names))
@@ -282,6 +282,11 @@ class Lifter(Expressions):
                 returns=flow.returns + [(conjunction(flow.onward, when), value) for when, value in step.returns],
             )
         return flow
+
+    def _round(self, node: ast.For, is_present: Truth, element: Value, here: Here) -> Flow:
+        """Lift one round of a loop. Where its element is absent, the variables stay as they are."""
+        inside = here.binding(self.bind(node.target, element, here.source))
+        return self._branch(node, is_present, node.body, lambda _: Flow(True, here.names), inside)
 
     def _merged(self, arriving: list[tuple[Truth, Names]], node: ast.AST, source: Source) -> Names:
         """Merge the variables at a join point. The conditions are disjoint, so the last one is implied."""

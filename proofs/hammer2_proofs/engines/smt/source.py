@@ -206,7 +206,11 @@ def read_source(function: Callable[..., object]) -> Source:
 
 def source_of(function: Callable[..., object]) -> Source:
     """Return a function's source, after also checking its syntax against the lifter's dialect. Raises Refused."""
-    source = read_source(function)
+    return in_the_dialect(read_source(function))
+
+
+def in_the_dialect(source: Source) -> Source:
+    """Return a source if the lifter accepts its syntax. Raises Refused."""
     if source.function.__closure__:
         raise source.refuse(source.tree, "a closure: what it captured may change")
     if refusal := _first_refusal(source.tree):

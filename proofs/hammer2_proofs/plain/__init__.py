@@ -1,0 +1,1 @@
+"""The z3 proof of the plain port. Read ``proof`` and then ``reference``; the other modules can wait."""

@@ -1,0 +1,218 @@
+"""The theorems that tie the plain port to the reference. They call nothing in the port, so no edit there weakens them.
+
+Like a contract, each takes the arguments that it names. ``result`` is the value of the call. For a procedure, it is
+the arguments after the call. A theorem returns a bool, or the value that it found and the value that must equal it.
+"""
+
+from collections.abc import Callable, Hashable
+from typing import Any, NamedTuple
+
+from hammer2_cluster.original.votes import followed, to_mark, trusted, usable, winners
+from hammer2_spec.original.decision.configuration import Slot, Verdict
+from hammer2_spec.original.decision.resolve import resolve
+from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.votes.situation import Roster
+from hammer2_spec.vocabulary import (
+    CHAIN_DAMAGED,
+    CLUSTER_RDOK,
+    CLUSTER_WROK,
+    MAXCLUSTER,
+    BrefType,
+    Error,
+    PfsType,
+)
+
+Equal = tuple[object, object]
+GROUPS = ((PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE))
+
+
+class Vote(NamedTuple):
+    """The fields that a verdict has, and that a vote stores in a cluster."""
+
+    focus: int | None
+    error: int
+    flags: int
+
+
+# ---- A cluster of the port, as the reference sees it
+
+
+def owner(chain: Any) -> Any:
+    """Return the first chain from this one upwards that is no indirect block, or else the last one."""
+    if chain.bref.type != BrefType.INDIRECT or chain.parent is None:
+        return chain
+    return owner(chain.parent)
+
+
+def as_slot(cluster: Any, k: int) -> Slot:
+    """A member has the tid of its owner. A mark or a damaged owner counts as the error INCOMPLETE."""
+    role: int = PfsType.SUPROOT
+    if cluster.pmp is not None:
+        role = cluster.pmp.types[k] if k < len(cluster.pmp.types) else PfsType.NONE
+    chain = cluster.array[k].chain if k < cluster.nchains else None
+    if chain is None:
+        return Slot(False, role, 0, Error.INCOMPLETE)
+    is_marked = cluster.pmp is not None and k in cluster.pmp.behind
+    is_unfit = is_marked or bool(owner(chain).flags & CHAIN_DAMAGED)
+    error = Error.INCOMPLETE if is_unfit and not chain.error else chain.error
+    return Slot(True, role, owner(chain).bref.mirror_tid, error)
+
+
+def as_view(cluster: Any) -> tuple[tuple[Slot, ...], int | None]:
+    """Return the slots and the stored number of masters."""
+    slots = tuple(as_slot(cluster, k) for k in range(MAXCLUSTER))
+    return slots, None if cluster.pmp is None else cluster.pmp.nmasters
+
+
+def as_roster(cluster: Any) -> Roster:
+    """The reference's operations take the number of masters after the repair of F44."""
+    slots, nmasters = as_view(cluster)
+    if nmasters is not None:
+        nmasters = max(nmasters, len({k for k, slot in enumerate(slots) if slot.type == PfsType.MASTER}))
+    return Roster(tuple(slot.type for slot in slots), nmasters)
+
+
+def specified(cluster: Any) -> Verdict:
+    """Return the verdict of the specification, which has the 35 properties. The previous focus plays no part in it."""
+    slots, nmasters = as_view(cluster)
+    return resolve(slots, nmasters, None, cluster.flags, REPAIRED_3)
+
+
+def preferring(cluster: Any, preferred: int | None) -> Vote:
+    """Return the focus, error and flags of the reference, in which a preferred slot changes only the focus."""
+    slots, nmasters = as_view(cluster)
+    verdict = specified(cluster)
+    return Vote(followed(slots, nmasters, verdict.focus, preferred, REPAIRED_3), verdict.error, verdict.flags)
+
+
+def vote_in(holder: Any) -> Vote:
+    """Return the focus, error and flags of a verdict or a cluster."""
+    return Vote(holder.focus, holder.error, holder.flags)
+
+
+# ---- structures.py
+
+
+def it_returns_the_owner(child: Any, result: Any) -> Equal:
+    """This is the step of an induction over the depth. Since a key is arbitrary, it stands for its chain."""
+    return result.bref.key, owner(child).bref.key
+
+
+# ---- vote.py
+
+
+def it_trusts_as_the_reference_does(cluster: Any, result: set[int]) -> Equal:
+    """The operations read and write only these members."""
+    slots, nmasters = as_view(cluster)
+    return result, trusted(slots, nmasters, REPAIRED_3)
+
+
+def it_equals_the_specification(cluster: Any, result: Any) -> Equal:
+    """Without a preferred slot, the focus, error and flags are those of the specified resolve under repaired-3."""
+    return vote_in(result), vote_in(specified(cluster))
+
+
+def it_prefers_as_the_reference_does(cluster: Any, preferred: int | None, result: Any) -> Equal:
+    """A preferred slot changes only the focus, and only if it is as good."""
+    return vote_in(result), preferring(cluster, preferred)
+
+
+def it_stores_the_verdict(cluster: Any, preferred: int | None, result: Any) -> Equal:
+    """The cluster gets the focus, error and flags of the reference."""
+    return vote_in(result[0]), preferring(cluster, preferred)
+
+
+def it_votes_again_if_a_node_is_marked(cluster: Any, result: Any) -> Equal:
+    """The focus is preferred. A cluster with an error keeps its focus, error and flags."""
+    is_due = cluster.pmp is not None and bool(cluster.pmp.behind) and not cluster.error
+    return vote_in(result[0]), preferring(cluster, cluster.focus) if is_due else vote_in(cluster)
+
+
+def it_ends_the_access(cluster: Any, result: Any) -> Equal:
+    """The focus stays, the error is INCOMPLETE, and the other flags are those of a vote without its access."""
+    flags = specified(cluster).flags & ~(CLUSTER_RDOK | CLUSTER_WROK)
+    return vote_in(result[0]), Vote(cluster.focus, Error.INCOMPLETE, flags)
+
+
+def it_uses_the_members_of_the_reference(cluster: Any, access: int, result: list[int]) -> Equal:
+    """These are the trusted members whose role has the access, if the cluster has it too."""
+    slots, nmasters = as_view(cluster)
+    believed = trusted(slots, nmasters, REPAIRED_3)
+    return result, sorted(usable(as_roster(cluster), believed, set(), cluster.flags & access))
+
+
+def it_picks_the_winners_of_the_reference(cluster: Any, voters: set[int], answers: Any, result: set[int]) -> Equal:
+    """The winners answer as a majority of the masters does, or as a focus that decides alone."""
+    return result, winners(as_roster(cluster), voters, answers, cluster.focus)
+
+
+def it_tells_elements_apart(function: Callable[[Any], Hashable], chain: Any, other: Any, result: Hashable) -> bool:
+    """Two chains give the same answer exactly if their type, keys and size are equal. Only no chain gives None."""
+    if chain is None or other is None:
+        return (result is None) == (chain is None)
+    has_its_keys = chain.bref.key == other.bref.key and chain.bref.keybits == other.bref.keybits
+    is_alike: bool = has_its_keys and chain.bref.type == other.bref.type and chain.bytes == other.bytes
+    return (result == function(other)) == is_alike
+
+
+# ---- marks.py
+
+
+def unmarked(pfs: Any, roles: tuple[int, ...]) -> set[int]:
+    """Return the nodes of one group that have no mark."""
+    return {k for k, role in enumerate(pfs.types) if role in roles and k not in pfs.behind}
+
+
+def marked_by(pfs: Any, took: set[int], touched: set[int]) -> set[int]:
+    """Apply the reference's rule to each group."""
+    groups = tuple(unmarked(pfs, roles) for roles in GROUPS)
+    return {k for group in groups for k in to_mark(group, group & took, group & touched)}
+
+
+def it_marks_as_the_reference_does(pfs: Any, took: set[int], touched: set[int], result: set[int]) -> Equal:
+    """If a node of a group took the write, the others get a mark. Otherwise those that it touched do."""
+    return result, marked_by(pfs, took, touched)
+
+
+def the_unmarked_nodes_stay_alike(
+    pfs: Any, took: set[int], touched: set[int], old: Any, new: Any, result: set[int]
+) -> bool:
+    """For any old and new contents, the unmarked nodes of a group stay alike, and have a write that stands."""
+    if any(new[k] != old[k] for k in range(len(old)) if k not in took | touched):
+        return True  # no write changes a node without touching it
+    if any(old[i] == old[j] and new[i] != new[j] for i in took for j in took):
+        return True  # a whole write turns equal contents into equal contents
+    for roles in GROUPS:
+        before = unmarked(pfs, roles)
+        after = before - result
+        if all(old[i] == old[j] for i in before for j in before):
+            if any(new[i] != new[j] for i in after for j in after) or (before & took and after - took):
+                return False
+    return True
+
+
+def it_adds_the_new_marks(pmp: Any, took: set[int], touched: set[int], result: Any) -> Equal:
+    """The old marks stay. Without a PFS, nothing happens."""
+    if pmp is None:
+        return set(), set()
+    return result[0].behind, pmp.behind | marked_by(pmp, took, touched)
+
+
+def it_flags_a_damaged_super_root(cluster: Any, slot: int, written: Any, result: Any) -> Equal:
+    """After a failed write to a super-root, and only then, the flags of the chain's owner gain CHAIN_DAMAGED."""
+    is_damaged = bool(written.error) and as_slot(cluster, slot).type == PfsType.SUPROOT
+    return owner(result[2]).flags, owner(written).flags | (CHAIN_DAMAGED if is_damaged else 0)
+
+
+def other_flags(cluster: Any, written: Any) -> tuple[int, ...]:
+    """Return the flags of a written indirect block, and those of each member and its owner."""
+    flags: tuple[int, ...] = (written.flags if written.bref.type == BrefType.INDIRECT else 0,)
+    for k in range(MAXCLUSTER):
+        chain = cluster.array[k].chain if k < len(cluster.array) else None
+        flags = (*flags, 0 if chain is None else chain.flags, 0 if chain is None else owner(chain).flags)
+    return flags
+
+
+def it_flags_no_other_chain(cluster: Any, written: Any, result: Any) -> Equal:
+    """The flags of a written indirect block stay, and so do those of each member and its owner."""
+    return other_flags(result[0], result[2]), other_flags(cluster, written)
