@@ -1,4 +1,4 @@
-"""Hatch build hook: add data/, what `claims` needs to know of the checkout, and stubs for released module paths."""
+"""Hatch build hook: add data/, the plain port, the facts that `claims` needs, and stubs for released module paths."""
 
 import json
 import os
@@ -56,6 +56,9 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
             return
         included = build_data["force_include"]
         included[str(Path(self.root, "data"))] = "hammer2_proofs/data"
+        for file in Path(self.root, "examples", "repaired").iterdir():
+            if file.suffix in (".py", ".ini", ".md"):
+                included[str(file)] = f"hammer2_proofs/data/examples/repaired/{file.name}"
         scan = runpy.run_path(f"{self.root}/oracle/hammer2_oracle/selfcheck/claims/marked_tests.py")["marked_tests"]
         index = Path(self._stubs.name, "marked_tests.json")
         index.write_text(json.dumps([*scan(Path(self.root))]), encoding="utf-8")
@@ -63,10 +66,10 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
         hashes = Path(self._stubs.name, "source_hashes.json")
         hashes.write_bytes(source_hashes(Path(self.root)))
         included[str(hashes)] = f"hammer2_proofs/data/{hashes.name}"
-        for file, module in stubs(Path(self.root)).items():
-            stub = Path(self._stubs.name, file.replace("/", "."))
+        for name, module in stubs(Path(self.root)).items():
+            stub = Path(self._stubs.name, name.replace("/", "."))
             stub.write_text(f"from {module} import *\n", encoding="utf-8")
-            included[str(stub)] = file
+            included[str(stub)] = name
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
         """Remove the generated stubs."""

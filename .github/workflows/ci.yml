@@ -41,6 +41,4 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: make verify-all
-      - run: .venv/bin/hammer2-cluster conform -- .venv/bin/python examples/repaired/port.py
-      - run: .venv/bin/python -m pytest examples/repaired
       - run: make fuzz-all ARGS='--rounds=2 --seed=20150330 --kept=/dev/null'

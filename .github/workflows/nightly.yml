@@ -28,8 +28,8 @@ jobs:
             names: interleavings interleavings-random late-nodes real-cluster
           - part: original
             names: >-
-              claims contracts every-small-configuration operations original-advice proofs properties quorum
-              recorded-original votes
+              claims contracts every-small-configuration operations original-advice plain-port proofs properties
+              quorum recorded-original votes
           - part: upstream
             names: >-
               advice c-example callers check-proofs collect-interleavings collect-random findings recorded-current

@@ -31,6 +31,7 @@ PORTABLE = {
     f"conform --slots 0 -- {PORT} wrong": 1,
     "replay divergences": 1,
     "harness c": 0,
+    f"prove --slots 1 --source {shlex.quote(str(ROOT / 'examples' / 'repaired'))}": 0,
     "image info vectors.jsonl": 2,
     "node keys k": 0,
     "store init s --size 1M": 0,
@@ -161,6 +162,13 @@ def test_the_recordings_of_the_original_are_verified_without_the_optional_packag
     (tmp_path / "sitecustomize.py").write_text(OTHER_SYSTEM)
     done = python("-m hammer2_oracle verify recorded-traces")
     assert done.returncode == 0, (done.stdout, done.stderr)
+
+
+@pytest.mark.long
+def test_the_plain_port_is_verified_without_a_checkout(built, python):
+    done = python("-m hammer2_oracle verify plain-port")
+    assert done.returncode == 0, (done.stdout, done.stderr)
+    assert files_in(*built[0].glob("env/lib/*/site-packages")) == built[1]
 
 
 @pytest.mark.long

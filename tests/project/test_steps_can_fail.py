@@ -33,7 +33,7 @@ def test_every_standard_step_has_an_injected_bug() -> None:
 def copy(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Copy and compile the sources, with a few hundred of the recorded calls and traces."""
     made = tmp_path_factory.mktemp("copy")
-    for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "tests"):
+    for name in ("spec", "impl", "proofs", "oracle", "tools", "data", "tests", "examples"):
         shutil.copytree(ROOT / name, made / name, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("spec", "impl", "proofs", "oracle"):  # by hash, because a bug may change neither size nor time
         compileall.compile_dir(made / name, quiet=1, invalidation_mode=PycInvalidationMode.CHECKED_HASH)

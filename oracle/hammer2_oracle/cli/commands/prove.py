@@ -1,8 +1,8 @@
 """``hammer2-cluster prove``: run the SMT proofs.
 
 An *obligation* is a goal with hypotheses, lifted from the Python code for a solver. This module validates the options,
-and picks one of four jobs in ``cli.reports``: proving the reference's obligations, proving a port's C (``--source``),
-exploring ``xop_collect``, or mutation testing (``--mutation``, whose parameter is ``teeth``).
+and picks one of five jobs in ``cli.reports``: proving the reference's obligations, proving a port's C or a copy of the
+plain port (``--source``), exploring ``xop_collect``, or mutation testing (``--mutation``, or ``teeth`` here).
 """
 
 import re
@@ -27,7 +27,7 @@ from hammer2_oracle.terminal.options import (
     semantics_option,
 )
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_3, Semantics
 from hammer2_spec.upstream.vote.repairs import Repairs
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -63,7 +63,13 @@ SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
 )
 @click.option("--mutation", "--teeth", "teeth", is_flag=True, help="Run mutation testing of resolve instead.")
 @click.option("--sample", type=click.IntRange(1), metavar="N", help="With --mutation: test only N of the mutants.")
-@click.option("--source", type=FILE, metavar="FILE", help="Prove the function in this C file instead of the reference.")
+@click.option(
+    "--source",
+    type=click.Path(exists=True, path_type=Path),
+    metavar="FILE|FOLDER",
+    help="Prove the function in this C file, or this copy of the plain port, instead of the reference. The modules "
+    "of a folder are run.",
+)
 @click.option("--header", "headers", type=FILE, multiple=True, metavar="FILE", help="With --source: read it first.")
 @click.option("--define", "defines", multiple=True, metavar="NAME[=VALUE]", help="With --source: define a macro.")
 @click.option(
@@ -138,14 +144,25 @@ def prove(  # noqa: PLR0913 - one parameter per option
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
 
-    --source proves a port's resolve or check from its C text: either that all outputs equal those of the reference
+    --source FILE proves a port's resolve or check from its C text: either that all outputs equal those of the reference
     under --semantics, or each property. The file is preprocessed with --cc, but nothing is compiled or run.
+
+    --source FOLDER proves vote.py and marks.py of an edited copy of examples/repaired: they keep their contracts, and
+    equal the reference under repaired-3. This imports and runs the folder's modules, so give it only code that you
+    trust. It takes --slots, --timeout, --verbose and --json.
     """
     if sample and not teeth:
         raise click.UsageError("--sample needs --mutation")
     if smt2:
         require_writable_directory(smt2)
+    if port.get("source") and port["source"].is_dir():
+        _reject_options_with_a_folder(names, semantics, decision)
+        from hammer2_oracle.cli.reports import prove_folder
+
+        return prove_folder.run(port["source"], port["slots"], timeout, as_json=as_json, verbose=verbose)
     if port.get("source"):
+        if port["source"].suffix == ".py":
+            raise click.UsageError(f"{port['source']} is no C file; to prove a copy of the plain port, give its folder")
         require_place_to_save(port["directory"])
         return _prove_source(names, timeout, semantics, decision, as_json, port | {"verbose": verbose})
     for option in given_options(*SOURCE_OPTIONS):
@@ -198,6 +215,19 @@ def prove(  # noqa: PLR0913 - one parameter per option
     lifted = time.process_time() - started
     timeout = timeout or TIMEOUT_SECONDS
     return prove_report.prove(asked, names, solvers, timeout, semantics, decision, as_json, lifted, verbose=verbose)
+
+
+def _reject_options_with_a_folder(
+    names: tuple[str, ...], semantics: Semantics | Repairs, decision: Decision | Vote
+) -> None:
+    for option in given_options("solver", "listing", "smt2", "teeth", *(set(SOURCE_OPTIONS) - {"slots"})):
+        raise click.UsageError(f"{option.opts[0]} does not apply to --source FOLDER; leave it out")
+    if names:
+        raise click.UsageError("--source FOLDER takes no NAME, because its theorems rest on each other")
+    if decision.name != "resolve" or (given_options("semantics") and semantics != REPAIRED_3):
+        raise click.UsageError("the plain port has only --decision resolve and --semantics repaired-3; leave them out")
+    if click.get_current_context().params["slots"] == 0:
+        raise click.UsageError("--slots is 0, expected 1 to 8 for a folder")
 
 
 def _prove_source(

@@ -1,7 +1,7 @@
 """Find the inputs of a command among the source files, and hash them.
 
-The inputs are the modules that the command imports and the data files that they name or include. The build hook runs
-this module, so it needs only the standard library.
+The inputs are the modules that the command imports, the data files that they name or include, and the example that it
+names. The build hook runs this module, so it needs only the standard library.
 """
 
 import json
@@ -19,17 +19,20 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_proofs.support import paths
-from hammer2_proofs.support.source_hash import Syntax, imports_of, module_name, source_hash, syntax_of
+from hammer2_proofs.support.source_hash import OWN_PREFIX, Syntax, imports_of, module_name, source_hash, syntax_of
 from hammer2_spec._compat import present_name
 
 HOMES: Final = ("spec", "impl", "proofs", "oracle", "tools")
 """Import roots of a checkout."""
-FOLDERS: Final = paths.PACKAGES if paths.INSTALLED else (*HOMES, "tests", "data")
+EXAMPLE: Final = "examples/repaired"
+"""The example that a step checks. A wheel has it among its data."""
+FOLDERS: Final = paths.PACKAGES if paths.INSTALLED else (*HOMES, "tests", "data", EXAMPLE)
 RESULTS: Final = paths.DATA / "evidence"
 BUILT_HASHES: Final = paths.DATA / "source_hashes.json"
 """In a wheel: the hashes that the commands of the stored results had in the checkout that it was built from."""
 BUILT: Final = (BUILT_HASHES.name, "marked_tests.json")
 """The files that the build hook adds."""
+NO_SOURCES: Final = ("__pycache__", ".hypothesis", ".pytest_cache", RESULTS.name)
 DYNAMIC: Final = frozenset(
     {
         "__import__",
@@ -140,7 +143,11 @@ class Sources:
     @cached_property
     def _modules(self) -> dict[str, Path]:
         files = (path for name, path in self.by_name.items() if name.endswith(".py") and not name.startswith("tests/"))
-        return {module_name(path): path for path in files}
+        return {module_name(path): path for path in files if path not in self._example}
+
+    @cached_property
+    def _example(self) -> set[Path]:
+        return {path for name, path in self.by_name.items() if f"{EXAMPLE}/" in name}
 
     @cached_property
     def _data(self) -> list[Path]:
@@ -161,17 +168,22 @@ class Sources:
         imported = _imported_from(first, self._modules)
         if not imported:
             return self.files
+        example = self._example if EXAMPLE in command else set()
+        for file in (file for file in example if file.suffix == ".py"):
+            for dotted, _ in imports_of(syntax_of(file.read_bytes()), file):
+                if dotted.startswith(OWN_PREFIX):
+                    imported |= _imported_from(dotted, self._modules) or {}
         strings = set(command).union(*(syntax.strings for syntax in imported.values()))
         named = {text.rpartition("/")[2] for text in strings}
         while more := _included_by(path for path in self._data if path.name in named) - named:
             named |= more
-        return [*imported, *(file for file in self._data if file.name in named)]
+        return [*imported, *example, *(file for file in self._data if file.name in named)]
 
 
 def _names_below(root: Path, folder: str) -> Iterator[str]:
     """Yield the paths of a folder's source files, relative to the root."""
     for directory, subdirectories, files in os.walk(root / folder):
-        subdirectories[:] = sorted({*subdirectories} - {"__pycache__", RESULTS.name})
+        subdirectories[:] = sorted(name for name in subdirectories if name not in NO_SOURCES)
         prefix = Path(directory).relative_to(root)
         for name in sorted(files):
             is_ignored = name.startswith(".") or name.endswith((".md", ".pyi")) or name in BUILT
@@ -232,6 +244,8 @@ def hashes_for_wheel() -> dict[str, dict[str, str]]:
         folder, _, below = name.partition("/")
         if folder == "data":
             packaged[f"hammer2_proofs/{name}"] = path
+        elif folder == "examples":
+            packaged[f"hammer2_proofs/data/{name}"] = path
         elif below.startswith(paths.PACKAGES):
             packaged[below] = path
     commands = [json.loads(path.read_bytes())["command"] for path in sorted(RESULTS.glob("*.json"))]

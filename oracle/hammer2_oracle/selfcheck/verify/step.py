@@ -89,6 +89,8 @@ class Step(NamedTuple):
     sample: Sample | None = None
     is_sample: bool = False
     """Whether this is only the sample of the step of that name."""
+    is_first: bool = False
+    """Whether it starts before the quicker steps too."""
 
     @property
     def quick_form(self) -> "Step | None":
@@ -160,7 +162,7 @@ class Step(NamedTuple):
         return " ".join(map(quoted, [python(), *self._arguments()]))
 
     def _arguments(self) -> list[str]:
-        parents = {"data": paths.DATA.parent, "harnesses": Path(__file__).parents[2]}
+        parents = {"data": paths.DATA.parent, "examples": paths.EXAMPLES.parent, "harnesses": Path(__file__).parents[2]}
         found = ((word, parents.get(word.partition("/")[0]) if "/" in word else None) for word in self.command[1:])
         return [from_here(str(parent / word)) if parent else word for word, parent in found]
 

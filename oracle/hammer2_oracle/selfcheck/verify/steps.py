@@ -47,8 +47,25 @@ ORIGINAL_RECORDINGS: Final = 94_112
 SMALL_EQUIVALENCE: Final = "equivalence: resolve uncut"
 """The proofs for 0 to 3 slots. The induction implies them, but they give the readable counterexamples."""
 QUORUM_INDUCTION: Final = ("induction: configured_masters", "induction: votes_for", "induction: quorum")
+PLAIN_PORT: Final = ("python", "-m", "hammer2_oracle.selfcheck.verify.plain_port", "examples/repaired")
 QUORUM_PROPERTIES: Final = ("properties: hard_access_needs", "properties: a_majority_of")
 STEPS: tuple[Step, ...] = (
+    Step(
+        "plain-port",
+        PLAIN_PORT,
+        75,
+        Kind.PROVED,
+        "The votes and the marks of the plain port keep their contracts and equal the reference, for up to 8 nodes; "
+        "its operations are only searched and tested",
+        ("pytest",),
+        subject=Subject.ORIGINAL,
+        sample=Sample(
+            35,
+            "The votes and the marks of the plain port keep their contracts and equal the reference, but only for up "
+            "to 4 nodes; its operations are only searched and tested",
+        ),
+        is_first=True,
+    ),
     Step(
         "quorum",
         (*PROVE, "--solver", "z3", SMALL_EQUIVALENCE, *QUORUM_INDUCTION, *QUORUM_PROPERTIES),
@@ -341,6 +358,7 @@ def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:
 
 
 DEEP_STEPS: tuple[Step, ...] = (
+    _larger("plain-port", 900, (*PLAIN_PORT, "--deep")),
     _extended("survival", 240, _module("store.survival", "--deep")),
     _extended("proofs", 170, (*PROVE, "equivalence")),
     _larger(

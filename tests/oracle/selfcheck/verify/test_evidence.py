@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from hammer2_oracle.selfcheck.verify import evidence, sources
+from hammer2_oracle.selfcheck.verify.steps import PLAIN_PORT
 from tests.support.paths import ROOT
 
 SCHEDULES = ("python", "-m", "hammer2_proofs.store.schedules")
@@ -35,6 +36,16 @@ def test_the_text_of_a_step_covers_its_comments_and_all_data_but_not_other_modul
     assert evidence.text_of(MATRIX) == matrix
     (copy / "proofs/hammer2_proofs/results/named-at-run-time.json").write_text("{}")
     assert evidence.text_of(MATRIX) != matrix
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("file", "old"), [("vote.py", " + 1"), ("test_search.py", " + 1"), ("pytest.ini", "short")])
+def test_an_edit_of_the_example_invalidates_its_step_and_no_other(copy, file, old):
+    example = shutil.copytree(ROOT / sources.EXAMPLE, copy / sources.EXAMPLE)
+    before, matrix = evidence.sources_of(PLAIN_PORT), evidence.sources_of(MATRIX)
+    edit(example / file, old, "")
+    assert evidence.sources_of(PLAIN_PORT) != before
+    assert evidence.sources_of(MATRIX) == matrix
 
 
 @pytest.mark.long

@@ -1,0 +1,64 @@
+"""Each piece of the step plain-port fails on a wrong copy of the port."""
+
+import pytest
+
+from hammer2_oracle.selfcheck.verify import plain_port
+from hammer2_oracle.selfcheck.verify.refutation import first_refutation
+from hammer2_oracle.selfcheck.verify.steps import level
+from hammer2_oracle.selfcheck.verify.subjects import steps_for
+from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.engines.mutation.injection import Edit
+from hammer2_proofs.support.pieces import NotPassed
+from tests.support.port_kit import copy_of_the_port, replace_once
+
+PASSING = "def test_it(): pass\n"
+
+
+def failure_of(piece, *arguments):
+    with pytest.raises(NotPassed) as failure:
+        piece(*arguments)
+    return failure.value
+
+
+def test_it_is_the_first_step_of_a_full_run_and_of_a_quick_one():
+    first, *others = steps_for(["original"], level(deep=False, nightly=False), deep=False)
+    assert (first.name, first.is_first, first.quick_form.is_first) == ("plain-port", True, True)
+    assert not any(step.is_first for step in others)
+
+
+@pytest.mark.slow
+def test_a_copy_that_cannot_be_proved_is_bad_input(tmp_path):
+    folder = copy_of_the_port(tmp_path)
+    replace_once(folder / "vote.py", "def refuse(", "def reject(")
+    assert failure_of(plain_port.prove, folder, 1).status is ExitStatus.BAD_INPUT
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("search", "status"),
+    [
+        ("def test_it(): assert 1 == 2", ExitStatus.DIFFER),
+        ("import pytest\ndef test_it(): pytest.skip()", ExitStatus.DIFFER),
+        ("import no_such_module", ExitStatus.DIFFER),
+        ("", ExitStatus.BAD_INPUT),
+    ],
+)
+def test_a_search_that_fails_or_does_not_run_is_no_pass(search, status, tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTEST_ADDOPTS", "--ignore-glob=*test_search.py")
+    for name in plain_port.SEARCHES:
+        (tmp_path / f"{name}.py").write_text(search if name == "test_search" else PASSING)
+    assert failure_of(plain_port.run_tests, tmp_path).status is status
+
+
+@pytest.mark.long
+def test_the_tests_fail_on_a_write_that_marks_nobody(tmp_path):
+    folder = copy_of_the_port(tmp_path, Edit("writes:modify", "without_errors(cluster, slots)", "set(slots)"))
+    failure = failure_of(plain_port.run_tests, folder)
+    assert (failure.status, bool(first_refutation(str(failure)))) == (ExitStatus.DIFFER, True)
+
+
+@pytest.mark.long
+def test_the_comparison_fails_on_a_wrong_operation_that_no_other_piece_runs(tmp_path):
+    folder = copy_of_the_port(tmp_path, Edit("accessors:sound_members", "error_of(cluster, slot)", "chain.error"))
+    failure = failure_of(plain_port.compare, folder)
+    assert (failure.status, bool(first_refutation(str(failure)))) == (ExitStatus.DIFFER, True)
