@@ -11,6 +11,19 @@ HALF_IS_A_QUORUM = Edit("hammer2_cluster.original.resolve:quorum", "pfs_nmasters
 A_MASTER_AHEAD_IS_BELIEVED = Edit(
     "hammer2_cluster.original.resolve:choose", "slot.tid == agreed.tid", "slot.tid >= agreed.tid"
 )
+NO_ROOM_FOR_A_RENAME = Edit(
+    "hammer2_cluster.store.tree.insertion:create",
+    "size if child is None else 0",
+    "size if child is None else volume.header.size",
+)
+A_REFUSED_RENAME_FAILS_NO_NODE = (
+    Edit(
+        "hammer2_cluster.store.tree.insertion:rename",
+        "chain.volume.fail(FullError(f'{chain.name} cannot be attached'))",
+        "chain.volume.refused = None",
+    ),
+    Edit("hammer2_cluster.runners.front_end:FrontEnd.left", "self._nodes.report(self.me, chain)", "pass"),
+)
 
 
 def with_each_of_its_bugs(test):

@@ -136,9 +136,26 @@ class Filesystem:
         finally:
             await lookup_done(self._on, cparent)
 
+    async def _opened_to_read(self, name: bytes) -> Cluster:
+        """Like ``_opened``, but keep the directory locked during the search, as a *guard*.
+
+        A preempted reader goes on beside the next one. A search can leave the directory for an indirect block and climb
+        back, on only some of the nodes. Two readers could then each hold the directory where the other waits for it.
+        """
+        guard = await self._lock_root()
+        try:
+            cparent = await lock_again(self._on, guard, 0)
+            try:
+                return await self._open(cparent, name)
+            finally:
+                await lookup_done(self._on, cparent)
+        finally:
+            await lookup_done(self._on, guard)
+
     async def names(self) -> AsyncIterator[Listed]:
         """Yield all entries in key order. Raises UnavailableError."""
-        cparent = await self._lock_root()
+        guard = await self._lock_root()  # as in _opened_to_read
+        cparent = await lock_again(self._on, guard, 0)
         cluster, _ = await lookup(self._on, cparent, 0, DIRHASH_VISIBLE, KEY_MAX, Lookup.ALWAYS)
         while cluster is not None:
             inode = inode_of(cluster)
@@ -148,10 +165,11 @@ class Filesystem:
             cluster, _ = await next(self._on, cparent, cluster, 0, DIRHASH_VISIBLE, KEY_MAX, Lookup.ALWAYS)
         must_have_answered(cparent)
         await lookup_done(self._on, cparent)
+        await lookup_done(self._on, guard)
 
     async def size_of(self, name: bytes) -> int:
         """Return a file's size in bytes. Raises NotFoundError or UnavailableError."""
-        cluster = await self._opened(name)
+        cluster = await self._opened_to_read(name)
         size = inode_of(cluster).size
         await unlock(self._on, cluster)
         return size
@@ -273,7 +291,7 @@ class Filesystem:
 
     async def read(self, name: bytes) -> AsyncIterator[bytes]:
         """Yield a file's content block by block. Raises NotFoundError or UnavailableError."""
-        cluster = await self._opened(name)
+        cluster = await self._opened_to_read(name)
         async for piece in file_data.content_of(self._on, cluster):
             yield piece
         await unlock(self._on, cluster)

@@ -1,7 +1,7 @@
 """A run-time check of the lock order: on each node, parents are locked before their children.
 
-A common lock order prevents deadlock within a node. Across nodes it is prevented by the queues: all nodes see the
-clients' requests in the same order and grant locks in that order (see ``node``).
+A common lock order prevents deadlock within a node. Across nodes, the queues grant the clients' requests in one order
+(see ``node``). That does not cover the locks within a search, for which readers hold a guard (see ``filesystem``).
 """
 
 from collections.abc import AsyncIterator
