@@ -61,7 +61,8 @@ class Reproduction:
         values = self._values(question, read)
         others = {*self._inputs_of(theorem, self.parameters)} - {*self.arguments, "result", "function"}
         lines = [*(drawing.row(name, values[name]) for name in sorted(others)), *self._call(values)]
-        changed = deepcopy([values[name] for name in self.arguments])
+        given = [values[name] for name in self.arguments]
+        changed = deepcopy(given) if is_procedure else given
         try:
             result = inspect.unwrap(self.function)(*changed)
         except Exception as error:  # noqa: BLE001 - the user's code may raise anything

@@ -4,6 +4,7 @@ None of them is a tuple, so the lifter refuses everything that would tell a tupl
 """
 
 from dataclasses import dataclass
+from itertools import product
 
 from hammer2_proofs.engines.smt.values import (
     Members,
@@ -19,6 +20,7 @@ from hammer2_proofs.engines.smt.values import (
     equal,
     kind,
     negation,
+    optional,
 )
 
 
@@ -80,6 +82,16 @@ class Either(Reference):
 
     def __repr__(self) -> str:
         return repr(self.if_true)
+
+
+def is_the_same(x: Value, y: Value) -> Truth:
+    """Return ``x == y``, in which pointers are equal if they point to one instance. Only a theorem may ask that."""
+    one, other = optional(x), optional(y)
+    if not isinstance(one.value, Reference) or not isinstance(other.value, Reference):
+        return equal(x, y)
+    pairs = product(one.value.targets(), other.value.targets())
+    same = disjunction(*(conjunction(when, also) for (when, target), (also, twin) in pairs if target is twin))
+    return conjunction(negation(one.none), negation(other.none), same)
 
 
 @dataclass(frozen=True, eq=False, repr=False)

@@ -31,7 +31,7 @@ from hammer2_proofs.plain.counterexample import Reproduction
 from hammer2_proofs.plain.folder import Port, Unfit, contracts_of
 from hammer2_proofs.plain.inputs import ABOVE, Inputs
 from hammer2_proofs.plain.majority import MajorityLemma
-from hammer2_proofs.plain.objects import Reference
+from hammer2_proofs.plain.objects import Reference, is_the_same
 from hammer2_proofs.plain.sizes import SizeLifter
 from hammer2_spec.vocabulary import BrefType
 
@@ -192,7 +192,7 @@ class Prover:
         try:
             value, is_defined = self._lifter.lift_partial(theorem, *(known[name] for name in names))
             is_an_equation = isinstance(value, tuple) and theorem.__module__.startswith(__package__)
-            return equal(*value) if is_an_equation else truth(value), is_defined
+            return is_the_same(*value) if is_an_equation else truth(value), is_defined
         except Undefined:
             return False, False
         except Refused as refusal:

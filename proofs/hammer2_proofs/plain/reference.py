@@ -94,8 +94,8 @@ def vote_in(holder: Any) -> Vote:
 
 
 def it_returns_the_owner(child: Any, result: Any) -> Equal:
-    """This is the step of an induction over the depth. Since a key is arbitrary, it stands for its chain."""
-    return result.bref.key, owner(child).bref.key
+    """The owner is the first chain upwards that is no indirect block. This is the step of an induction."""
+    return result, owner(child)
 
 
 # ---- vote.py
