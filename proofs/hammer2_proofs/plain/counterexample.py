@@ -59,7 +59,7 @@ class Reproduction:
     def violation(self, theorem: Function, question: Sequence[Truth], read: Read, *, is_procedure: bool) -> str:
         """Call the function, and see it raise an exception or break the theorem."""
         values = self._values(question, read)
-        others = {*self._inputs_of(theorem, self.parameters)} - {*self.arguments, "result", "function"}
+        others = {*self._inputs_of(theorem, self.parameters)} - {*self.arguments, "result", "function", "role"}
         lines = [*(drawing.row(name, values[name]) for name in sorted(others)), *self._call(values)]
         given = [values[name] for name in self.arguments]
         changed = deepcopy(given) if is_procedure else given
@@ -79,6 +79,16 @@ class Reproduction:
         elif not answer:
             return "\n".join([*lines, drawing.row("returns", result)])
         raise NotReproduced(f"{theorem.__name__} holds when z3's counterexample is executed")
+
+    def rejection(self, precondition: Function, question: Sequence[Truth], read: Read) -> str:
+        """See a precondition reject the arguments, or raise an exception."""
+        values = self._values(question, read)
+        try:
+            if not self._ask(precondition, values, self.parameters):
+                return "\n".join(self._call(values))
+        except Exception as error:  # noqa: BLE001 - the user's code may raise anything
+            return "\n".join([*self._call(values), f"raises    {self._described(error)}"])
+        raise NotReproduced(f"{precondition.__name__} holds when z3's counterexample is executed")
 
     def weakness(self, condition: Function, original: Function, question: Sequence[Truth], read: Read) -> str:
         """See a contract accept a result that the original's contract rejects."""

@@ -48,7 +48,7 @@ def _cluster(cluster: Any) -> Iterator[str]:
     count = max(cluster.nchains, 0 if pfs is None else len(pfs.types))
     chains = [cluster.array[slot].chain if slot < cluster.nchains else None for slot in range(count)]
     rows = {"slot": [*map(str, range(count))]} if pfs is None else _nodes(pfs, count)
-    rows["tid"] = ["absent" if chain is None else str(owner(chain).bref.mirror_tid) for chain in chains]
+    rows["tid"] = ["absent" if chain is None else _text(owner(chain).bref.mirror_tid) for chain in chains]
     rows["error"] = [_named(Error, chain.error) if chain and chain.error else "" for chain in chains]
     rows["damaged"] = ["yes" if chain and owner(chain).flags & CHAIN_DAMAGED else "" for chain in chains]
     rows["details"] = ["" if chain is None else _details(chain) for chain in chains]

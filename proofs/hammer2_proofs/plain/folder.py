@@ -97,10 +97,19 @@ class Port:
                 raise Unfit(file, line, f"{name}.{field} is a {type(attribute).__name__}, and not a plain field")
 
 
+def preconditions_of(function: Callable[..., Any]) -> list[Callable[..., Any]]:
+    """Return the conditions that icontract checks before each call, in the order of the source."""
+    return [contract.condition for group in getattr(function, "__preconditions__", ()) for contract in reversed(group)]
+
+
+def postconditions_of(function: Callable[..., Any]) -> list[Callable[..., Any]]:
+    """Return the conditions that icontract checks after each call, in the order of the source."""
+    return [contract.condition for contract in reversed(getattr(function, "__postconditions__", ()))]
+
+
 def contracts_of(function: Callable[..., Any]) -> list[Callable[..., Any]]:
-    """Return the conditions that icontract checks at each call, in the order of the source."""
-    required = [contract for group in getattr(function, "__preconditions__", ()) for contract in group]
-    return [contract.condition for contract in reversed([*getattr(function, "__postconditions__", ()), *required])]
+    """Return the conditions of both kinds."""
+    return preconditions_of(function) + postconditions_of(function)
 
 
 def _parsed(file: Path) -> ast.Module:

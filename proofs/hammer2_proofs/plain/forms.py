@@ -25,23 +25,55 @@ def _rewritten(definition: ast.FunctionDef) -> ast.FunctionDef:
     tree.args.defaults = []  # a call takes them from the function
     if ast.get_docstring(tree) is not None:
         tree.body = tree.body[1:]
-    match tree.body:
-        case [ast.While(orelse=[]) as loop, *rest] if tree.name == "owner_of" and not _has_continue(loop):
-            tree.body = [_as_recursion(loop, tree), *rest]
     tree.body.append(ast.Return())
+    if tree.name == "owner_of":
+        tree.body = _with_recursion_for_its_loop(tree)
     _Statements().visit(tree)
     return ast.fix_missing_locations(tree)
 
 
-def _has_continue(loop: ast.While) -> bool:
-    return any(isinstance(node, ast.Continue) for node in ast.walk(loop))
+def _with_recursion_for_its_loop(tree: ast.FunctionDef) -> list[ast.stmt]:
+    """A loop whose only state is one chain is a round and then another call, for which the induction hypothesis stands.
+
+    Any other loop stays, and is refused.
+    """
+    match tree.args.args, tree.body:
+        case [parameter], [ast.While(orelse=[]) as loop, *rest]:
+            start, cursor = [], parameter.arg
+        case [parameter], [
+            ast.Assign(targets=[ast.Name(id=cursor)], value=ast.Name(id=first))
+            | ast.AnnAssign(target=ast.Name(id=cursor), value=ast.Name(id=first)),
+            ast.While(orelse=[]) as loop,
+            *rest,
+        ] if first == parameter.arg and not _mentions([loop, *rest], first):
+            start = tree.body[:1]
+        case _:
+            return tree.body
+    again = ast.Return(ast.Call(ast.Name(tree.name, ast.Load()), [ast.Name(cursor, ast.Load())], []))
+    ast.copy_location(again, loop)
+    one_round = ast.copy_location(ast.If(loop.test, [*loop.body, again], []), loop)
+    return [*start, _Jumps(again, rest).visit(one_round), *rest]
 
 
-def _as_recursion(loop: ast.While, tree: ast.FunctionDef) -> ast.If:
-    """The loop of ``owner_of`` is one round and then another call, for which the induction hypothesis stands."""
-    arguments: list[ast.expr] = [ast.Name(parameter.arg, ast.Load()) for parameter in tree.args.args]
-    again = ast.copy_location(ast.Return(ast.Call(ast.Name(tree.name, ast.Load()), arguments, [])), loop)
-    return ast.copy_location(ast.If(loop.test, [*loop.body, again], []), loop)
+def _mentions(statements: list[ast.stmt], name: str) -> bool:
+    return any(isinstance(node, ast.Name) and node.id == name for each in statements for node in ast.walk(each))
+
+
+class _Jumps(ast.NodeTransformer):
+    """Replaces the jumps of a while loop with the code at which they arrive, which ends in a return."""
+
+    def __init__(self, again: ast.stmt, rest: list[ast.stmt]) -> None:
+        self._again = again
+        self._rest = rest
+
+    def visit_Continue(self, _node: ast.Continue) -> ast.stmt:
+        return self._again
+
+    def visit_Break(self, _node: ast.Break) -> list[ast.stmt]:
+        return self._rest
+
+    def visit_For(self, node: ast.For) -> ast.stmt:
+        return node  # its jumps are its own
 
 
 class _Statements(ast.NodeTransformer):

@@ -150,7 +150,7 @@ class Inputs:
 
     def _word(self, name: str, width: int) -> Bits:
         word = Bits({bit: z3.Bool(f"{name}.{bit}") for bit in range(width)})
-        self._first_wishes += map(negation, word.bit.values())
+        self._first_wishes += map(negation, reversed([*word.bit.values()]))
         return word
 
     def _subset(self, name: str, *lengths: Number) -> Members:

@@ -44,7 +44,7 @@ ON_THE_QUORUM = (
 
 
 def it_ranks_as_specified(cluster: Any, role: int, result: Any) -> Equal:
-    """If the members with one role decide alone, the focus is that of the specification."""
+    """Among members that decide alone, the focus is the slot that the specification chooses."""
     slots, nmasters = as_view(cluster)
     for first in DECIDING_ALONE:
         if members(slots, nmasters, first):

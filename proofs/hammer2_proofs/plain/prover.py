@@ -28,7 +28,7 @@ from hammer2_proofs.engines.smt.values import (
 from hammer2_proofs.original.decision.counting import implies
 from hammer2_proofs.plain import reference
 from hammer2_proofs.plain.counterexample import Reproduction
-from hammer2_proofs.plain.folder import Port, Unfit, contracts_of
+from hammer2_proofs.plain.folder import Port, Unfit, contracts_of, postconditions_of, preconditions_of
 from hammer2_proofs.plain.inputs import ABOVE, Inputs
 from hammer2_proofs.plain.majority import MajorityLemma
 from hammer2_proofs.plain.objects import Reference, is_the_same
@@ -36,6 +36,18 @@ from hammer2_proofs.plain.sizes import SizeLifter
 from hammer2_spec.vocabulary import BrefType
 
 Function = Callable[..., Any]
+
+REMEDIES: Final = {
+    "Assert": "an assert; state it in a contract",
+    "Break": "a break; return from a helper function instead",
+    "Call": "this call; docs/reference/prove-folder.md lists the allowed ones",
+    "Dict": "a dictionary; use match, or a tuple by slot",
+    "DictComp": "a dictionary; use a tuple by slot",
+    "List": "a list; use a set or a tuple",
+    "ListComp": "a list; use a set, or the tuple of a generator",
+    "While": "a while loop; use for. Only owner_of may begin with one, which moves its parameter or one copy of it",
+}
+"""The cause and the remedy for the commonest syntax outside the dialect."""
 
 
 class Subject(NamedTuple):
@@ -49,8 +61,8 @@ class Subject(NamedTuple):
 class Kind(Enum):
     """The origin of a goal."""
 
-    CONTRACT = "contract"
-    """A decorator of the port."""
+    PRECONDITION = "precondition"
+    POSTCONDITION = "postcondition"
     REFERENCE = "reference"
     """A theorem or lemma that ties the port to the reference."""
     STRENGTH = "strength"
@@ -91,21 +103,28 @@ class Prover:
 
     def contracts(self, subject: Subject) -> Iterator[Goal]:
         """Yield a goal for each icontract decorator of a function."""
-        function = self._port.function(subject.name)
-        for condition in contracts_of(function):
-            yield self._goal(subject, condition, _parameters_for(subject, function), {}, is_alone=False)
+        function = self._function_of(subject)
+        parameters, known = _parameters_for(subject, function), self._inputs.by_name
+        del parameters["result"]
+        run = Reproduction(self._port, self._inputs, known, function, subject.arguments, parameters)
+        for condition in preconditions_of(function):
+            claim = conjunction(*self._lift_theorem(function, condition, _renamed(known, parameters)))
+            obligation = self._obligation(subject, condition, claim, partial(run.rejection, condition))
+            yield Goal(obligation, function.__name__, condition, self._lifted, Kind.PRECONDITION)
+        for condition in postconditions_of(function):
+            yield self._goal(subject, condition, Kind.POSTCONDITION, {}, is_alone=False)
         self._lifter.with_proved_contracts.add(function)
 
     def theorem(self, subject: Subject, theorem: Function, *, is_alone: bool = False, **fixed: Value) -> Goal:
         """Return the goal of a theorem with some arguments fixed. With ``is_alone``, it uses no earlier goal."""
-        function = self._port.function(subject.name)
+        function = self._function_of(subject)
         if contracts_of(function) and function not in self._lifter.with_proved_contracts:
             raise self._port.unfit(function, f"{function.__name__} has contracts, which the proof does not cover")
-        return self._goal(subject, theorem, {}, fixed, is_alone=is_alone)
+        return self._goal(subject, theorem, Kind.REFERENCE, fixed, is_alone=is_alone)
 
     def strength_of_contracts(self, subject: Subject) -> Iterator[Goal]:
         """Yield a goal for each contract of the original: that of the copy implies it, for any result."""
-        function = self._port.function(subject.name)
+        function = self._function_of(subject)
         own = {condition.__name__: condition for condition in contracts_of(function)}
         if subject.name == "vote.decide":
             result = self._port.structure("Verdict")(**self._inputs.any_verdict())
@@ -124,16 +143,26 @@ class Prover:
             obligation = self._obligation(subject, condition, claim, partial(run.weakness, condition, original))
             yield Goal(obligation, function.__name__, condition, self._lifted, Kind.STRENGTH)
 
+    def _function_of(self, subject: Subject) -> Function:
+        function = self._port.function(subject.name)
+        try:
+            inspect.signature(function).bind(*subject.arguments)
+        except TypeError:
+            cause = f"{function.__name__} must take ({', '.join(subject.arguments)})"
+            raise self._port.unfit(function, cause) from None
+        return function
+
     def _goal(
         self,
         subject: Subject,
         theorem: Function,
-        parameters: Mapping[str, str],
+        kind: Kind,
         fixed: Mapping[str, Value],
         *,
         is_alone: bool,
     ) -> Goal:
-        function = self._port.function(subject.name)
+        function = self._function_of(subject)
+        parameters = {} if kind is Kind.REFERENCE else _parameters_for(subject, function)
         known = self._inputs.by_name | {"function": inspect.unwrap(function), **fixed}
         result, claim = self._lift_call(subject, function, known)
         if claim is not False:
@@ -145,9 +174,7 @@ class Prover:
         obligation = self._obligation(subject, theorem, implies(conjunction(*premises), claim), reproduce)
         if "slot" not in subject.arguments:  # that has a hypothesis of its own
             self._proved.append(claim)
-        return Goal(
-            obligation, function.__name__, theorem, self._lifted, Kind.CONTRACT if parameters else Kind.REFERENCE
-        )
+        return Goal(obligation, function.__name__, theorem, self._lifted, kind)
 
     def _obligation(self, subject: Subject, theorem: Function, claim: Truth, reproduce: Function) -> Obligation:
         hypotheses = (*self._inputs.hypotheses, "slot" not in subject.arguments or self._inputs.slot_has_a_role)
@@ -167,12 +194,6 @@ class Prover:
         arguments = [known[name] for name in subject.arguments]
         key = subject, *map(id, arguments)
         if key not in self._results:
-            try:
-                inspect.signature(function).bind(*arguments)
-            except TypeError:
-                raise self._port.unfit(
-                    function, f"{function.__name__} must take ({', '.join(subject.arguments)})"
-                ) from None
             try:
                 if subject.assignable:
                     self._results[key] = self._lifter.perform(function, arguments, subject.assignable)
@@ -205,7 +226,10 @@ class Prover:
 
     def _outside_the_dialect(self, refusal: Refused) -> Unfit:
         file: Path = self._port.shown(refusal.place.file)
-        return Unfit(file, refusal.place.line, f"outside the dialect: {refusal.construct}: {refusal.reason}")
+        cause = refusal.reason
+        if cause == "not in the dialect":
+            cause = REMEDIES.get(refusal.construct, f"this form of {refusal.construct}")
+        return Unfit(file, refusal.place.line, f"outside the dialect: {cause}")
 
     def _owner(self, **arguments: Value) -> Provided:
         """Stand for ``owner_of``, as the induction hypothesis. The step is proved of a chain that lacks ABOVE."""

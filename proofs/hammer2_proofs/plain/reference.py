@@ -192,14 +192,14 @@ def the_unmarked_nodes_stay_alike(
 
 
 def it_adds_the_new_marks(pmp: Any, took: set[int], touched: set[int], result: Any) -> Equal:
-    """The old marks stay. Without a PFS, nothing happens."""
+    """Afterwards ``behind`` has the old marks and the new ones."""
     if pmp is None:
         return set(), set()
     return result[0].behind, pmp.behind | marked_by(pmp, took, touched)
 
 
 def it_flags_a_damaged_super_root(cluster: Any, slot: int, written: Any, result: Any) -> Equal:
-    """After a failed write to a super-root, and only then, the flags of the chain's owner gain CHAIN_DAMAGED."""
+    """After a failed write to a super-root, and only then, the owner's ``flags`` gain CHAIN_DAMAGED (0x40000000)."""
     is_damaged = bool(written.error) and as_slot(cluster, slot).type == PfsType.SUPROOT
     return owner(result[2]).flags, owner(written).flags | (CHAIN_DAMAGED if is_damaged else 0)
 

@@ -45,7 +45,9 @@ class Answer:
         if self.result.status is not Status.REFUTED:
             return f"{theorem} is not proved of {self.function}"
         if self.kind is Kind.STRENGTH:
-            return f"{theorem} is weaker than the plain port's contract of that name"
+            return f"{theorem} is weaker than the plain port's contract of that name, and accepts a wrong result"
+        if self.kind is Kind.PRECONDITION:
+            return f"{theorem} rejects a valid call of {self.function}"
         return f"{self.function} breaks {theorem}"
 
     @property

@@ -107,6 +107,19 @@ UNFIT = {
         "cluster.m",
         "call",
     ),
+    "loop with two chains": (
+        "structures.py",
+        (
+            "    while chain.bref.type == BrefType.INDIRECT and chain.parent is not None:\n"
+            "        chain = chain.parent\n    return chain"
+        ),
+        (
+            "    scan = chain\n    while chain.bref.type == BrefType.INDIRECT and scan.parent is not None:\n"
+            "        scan = scan.parent\n    return scan"
+        ),
+        "while chain",
+        "while loop",
+    ),
     "unknown field": ("vote.py", "    if not error:\n", "    if not error or cluster.ddflag:\n", "if not", "ddflag"),
     "impure vote": ("vote.py", QUORUM, f"    cluster.error = 0\n{QUORUM}", "cluster.error = 0", "must stay"),
     "other field": ("vote.py", STORE, f"{STORE}    cluster.nchains = 0\n", "cluster.nchains = 0", "must stay"),

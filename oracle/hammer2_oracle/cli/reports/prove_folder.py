@@ -42,7 +42,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         ) from None
 
     restrictions = [Restriction(f"only up to {counted(most, 'slot')}", f"--slots {most}")] * (most < MAXCLUSTER)
-    not_proved = [] if status else [*proof.not_proved()]
+    not_proved = None if status else [*proof.not_proved()]
     seconds = time.process_time() - started
     if as_json:
         report = {"source": str(folder), "semantics": "repaired-3", "slots": most, "status": status}
@@ -83,7 +83,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
 
 
 def _show_functions(screen: Screen, theorems: list[Answer]) -> None:
-    contracts = Counter(answer.function for answer in theorems if answer.kind is Kind.CONTRACT)
+    contracts = Counter(answer.function for answer in theorems if answer.kind is not Kind.REFERENCE)
     for function in dict.fromkeys(answer.function for answer in theorems):
         kept = f"keeps its {counted(contracts[function], 'contract')}, and " if function in contracts else ""
         screen.line(f"proved    {function} {kept}equals the reference")

@@ -36,7 +36,7 @@ def test_a_refutation_names_the_line_of_its_theorem_and_can_be_reproduced(wrong)
     done = prove(wrong, "--json")
     last = json.loads(done.stdout)["results"][-1]
     file, _, line = last["place"].rpartition(":")
-    assert (done.exit_code, last["status"], last["kind"]) == (1, "refuted", "contract")
+    assert (done.exit_code, last["status"], last["kind"]) == (1, "refuted", "postcondition")
     assert Path(file).read_text().splitlines()[int(line) - 1].startswith(f"def {last['theorem']}(")
 
     text = prove(wrong).stdout
