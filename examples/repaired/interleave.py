@@ -2,6 +2,7 @@
 
 tree.py and chain_locks.py check each lock, reference and write as it happens. This file checks the end of a run:
 nothing is left locked or allocated, and the results and each unmarked node are as after a serial order of the calls.
+In that order, a call comes after those that had ended when it began.
 """
 
 import traceback
@@ -9,7 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
-from itertools import permutations
+from itertools import combinations, permutations
 from typing import NamedTuple
 
 from filesystem import Refused
@@ -58,6 +59,7 @@ CALLS = {
 }
 SPECIAL_CALLS = {
     "disconnect-1": Call("disconnect", (1,)),
+    "lookup-a": Call("lookup", ("root", 4)),
     "lookup-8": Call("lookup", ("a", 8)),
     "rename-4-to-1": Call("rename", ("a", 4, "a", 1)),
     "rename-4-to-7": Call("rename", ("a", 4, "a", 7)),
@@ -128,10 +130,14 @@ def perform(function: Callable[..., object], call: Call, kept: Mapping[str, obje
     return bytes(result[:2]) if isinstance(result, bytes | bytearray) else result
 
 
-def serial_outcomes(earlier: tuple[str, ...], threads: dict[str, Call]) -> list[Outcome]:
-    """Return the outcome of each order of the calls."""
+def serial_outcomes(
+    earlier: tuple[str, ...], threads: dict[str, Call], ended_before: Mapping[str, set[str]]
+) -> list[Outcome]:
+    """Return the outcome of each order of the calls in which none comes before one that had ended when it began."""
     outcomes = []
     for order in permutations(threads):
+        if any(later in ended_before[first] for first, later in combinations(order, 2)):
+            continue
         model = Serial()
         for name in earlier:
             perform(getattr(model, EVERY_CALL[name].function), EVERY_CALL[name], model.kept)
@@ -192,7 +198,7 @@ def wrong_outcome(scenario: Scenario, tree: Tree, results: dict[str, object]) ->
         elif call.function not in READING:
             return None  # any part of such a write may stand, so no serial order predicts the rest
 
-    expected = serial_outcomes(scenario.earlier, threads)
+    expected = serial_outcomes(scenario.earlier, threads, tree.schedule.ended_before)
     alike = [outcome for outcome in expected if outcome.results == compared]
     if not alike:
         lines = ["no serial order has these results", f"the run has {compared}"]

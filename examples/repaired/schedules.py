@@ -17,7 +17,7 @@ from typing import NoReturn
 MAX_STEPS = 2000
 MAX_CPU_SECONDS = 3
 """The limits of one run. A run needs some hundred steps and some milliseconds, unless it has an endless loop."""
-MODEL_FILES = ("schedules.py", "chain_locks.py", "tree.py")
+SEARCH_FILES = ("threading.py", "interleave.py", "schedules.py", "chain_locks.py", "tree.py")
 
 Choices = dict[int, int]
 """The option at each step that does not take option 0."""
@@ -28,12 +28,15 @@ class Stopped(BaseException):
 
 
 def position() -> str:
-    """Return the line from which the running thread has called the chain layer."""
+    """Return the line from which the running thread has called the chain layer, and the line of its call's function."""
+    lines = []
     for frame, line in traceback.walk_stack(None):
         file = Path(frame.f_code.co_filename).name
-        if file not in MODEL_FILES:
-            return f"{file}:{line}"
-    return "the start"
+        if file not in SEARCH_FILES:
+            lines.append(f"{file}:{line}")
+    if len(lines) < 2:
+        return lines[0] if lines else "the start"
+    return f"{lines[0]} (from {lines[-1]})"
 
 
 class Schedule:
@@ -49,6 +52,8 @@ class Schedule:
         self.exception: BaseException | None = None
         self.current = ""
         """The name of the running thread."""
+        self.ended_before: dict[str, set[str]] = {}
+        """For each thread, the others that had ended when it began."""
         self._preemptions = self._faults = 0
         self._waiting: dict[str, Callable[[], bool]] = {}
         self._batons: dict[str, Lock] = {}
@@ -159,6 +164,7 @@ class Schedule:
     def _main(self, name: str, function: Callable[[], object], results: dict[str, object]) -> None:
         try:
             self._await_the_baton(name)
+            self.ended_before[name] = set(results)
             results[name] = function()
             self.log.append(f"{name} ends with {results[name]!r}")
             if self._waiting:

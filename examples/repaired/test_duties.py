@@ -16,6 +16,7 @@ import topology
 import writes
 from callers import EXCLUSIVE, Held, check, copy_of, find, take_guard
 from chain_locks import ChainLocks
+from filesystem import Refused
 from interleave import LAYOUTS, Failure, Scenario, run
 from memory import Memory
 from schedules import Schedule, all_schedules
@@ -94,6 +95,23 @@ def create_beside_a_found_entry(below, directory, key):
         check(error)
         held.add(created)
         callers.increment(held, copy_of(held, guard, EXCLUSIVE), 0)
+
+
+def lookup_with_a_late_lock(below, directory, key):
+    with Held(below) as held:
+        guard = take_guard(held, directory, Lookup.SHARED)
+        cparent = copy_of(held, guard, Lookup.SHARED)
+        found = find(held, cparent, key, Lookup.SHARED | Lookup.NOLOCK)
+        held.release(cparent)
+        held.release(guard)
+        return found and callers.data_of(copy_of(held, found, Lookup.SHARED))
+
+
+def find_without_a_lock(held, cparent, key, flags):
+    found = find(held, cparent, key, flags | Lookup.NOLOCK)
+    if found is None:
+        raise Refused
+    return found
 
 
 def parent_without_a_guard(held, file):
@@ -179,6 +197,20 @@ NEGLECTS = [
         create_beside_a_found_entry,
         Scenario(("create", "write"), "unlike", preemptions=1, faults=1),
         DEADLOCK,
+    ),
+    neglect(
+        "an-entry-is-locked-under-the-guard",
+        "lookup",
+        lookup_with_a_late_lock,
+        Scenario(("lookup", "unlink", "write"), "single", preemptions=1),
+        WRONG_RESULT,
+    ),
+    neglect(
+        "an-entry-stays-locked-during-its-load",
+        "find_existing",
+        find_without_a_lock,
+        Scenario(("load", "write"), "single", preemptions=1),
+        WRONG_RESULT,
     ),
     neglect(
         "parent-needs-a-guard",

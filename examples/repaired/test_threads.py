@@ -20,6 +20,13 @@ def pairs(names):
     return list(combinations_with_replacement(names, 2))
 
 
+OBSERVED = [
+    ("create", "scan-shared", "lookup-a"),
+    ("move", "scan-shared", "scan-b"),
+    ("delete", "lookup", "lookup-8"),
+    ("lookup", "unlink", "write"),
+]
+
 # The order of locks and the leaks need no second thread, so the sample begins with each call alone.
 SAMPLE = [
     *(Scenario((name,), layout, preemptions=0) for name in ALL for layout in LAYOUTS),
@@ -39,6 +46,8 @@ SAMPLE = [
     Scenario(("walk", "move-a-into-c"), "single"),
     Scenario(("snapshot", "snapshot"), "single"),
     Scenario(("lookup", "lookup"), "single", faults=1),
+    # Two later calls, one after the other, see whether a call has taken effect at one moment.
+    *(Scenario(calls, "single", preemptions=1) for calls in OBSERVED),
     # A mark can come at any time.
     *(Scenario((name, "disconnect"), "unlike", preemptions=1) for name in [*FEW, "load", "delete", "snapshot"]),
     Scenario(("load", "disconnect-1"), "flat", preemptions=1, faults=1),
@@ -51,6 +60,7 @@ SAMPLE = [
 ]
 
 TRIPLES = [
+    *OBSERVED,
     ("lookup", "scan-shared", "create"),
     ("walk", "write", "rename"),
     ("unlink", "move", "move-back"),

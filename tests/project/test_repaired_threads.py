@@ -129,6 +129,19 @@ def test_the_unmarked_nodes_must_agree_even_after_an_excused_refusal(example):
     assert reason_of(example, scenario, write=write) == "the unmarked nodes differ"
 
 
+def test_a_call_that_takes_effect_in_two_steps_fails(example):
+    def create(below, directory, key):
+        callers = example.callers
+        with callers.Held(below) as held:
+            cparent = callers.find_room(held, callers.take_guard(held, directory, 0), key)
+            held.add(callers.topology.create(below, cparent, None, key, 0, callers.BrefType.DATA, 2, 0)[1])
+        with callers.Held(below) as held:
+            callers.increment(held, callers.copy_of(held, callers.take_guard(held, directory, 0), 0), 0)
+
+    scenario = example.interleave.Scenario(("create", "scan-shared", "lookup-a"), "single", preemptions=1)
+    assert reason_of(example, scenario, create=create).startswith("no serial order has these results")
+
+
 def pytest_output(folder, *arguments):
     command = [sys.executable, "-m", "pytest", "-x", "-rN", *arguments]
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False).stdout

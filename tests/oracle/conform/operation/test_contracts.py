@@ -1,6 +1,7 @@
 """The contracts accept harmless rewrites of the plain port, and name the rule that a harmful one breaks."""
 
 import importlib
+import inspect
 from functools import cache
 from pathlib import Path
 
@@ -97,16 +98,21 @@ MODULES = ("accessors", "ascent", "loading", "locking", "lookups", "marks", "sna
 
 
 def untaken_branches(port, cases):
-    """Return the file, the number and the text of each line with a way out that no case takes."""
+    """Return the file, the number and the text of each line with a way out that no case takes.
+
+    The rows of the table in ``access_of`` are data. They are written as cases only because z3 takes no dictionary.
+    """
     files = [PLAIN / f"{module}.py" for module in MODULES]
     measurement = coverage.Coverage(data_file=None, config_file=False, branch=True, include=[*map(str, files)])
     with measurement.collect():
         assert not any(failures(judge_performance, port, cases))
+    table, first_row = inspect.getsourcelines(importlib.import_module("vote").access_of)
+    rows = {("vote", line) for line in range(first_row, first_row + len(table))}
     return {
         (file.stem, line, file.read_text().splitlines()[line - 1].strip())
         for file in files
         for line, (ways, taken) in measurement.branch_stats(str(file)).items()
-        if taken < ways
+        if taken < ways and (file.stem, line) not in rows
     }
 
 

@@ -75,7 +75,7 @@ BUGS = {
         Edit("topology:delete", *NO_NOTE),
         Edit("topology:delete", *NO_FLAG),
         Edit("topology:delete", *FALLBACK),
-        Edit("topology:delete", "slot not in failed", "True"),
+        Edit("topology:delete", "touched - set(failed)", "set(touched)"),
         Edit("topology:delete", "chain.parent is None", "True"),
         Edit("marks:to_mark", "touched", "set()"),
         Edit("writes:remove_failed", "not cluster.soft_masters()", "failed"),
