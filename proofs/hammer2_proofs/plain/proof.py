@@ -65,5 +65,6 @@ def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
     yield marks.theorem(NOTE_DAMAGE, reference.it_flags_no_other_chain)
 
     # A contract of a copy must reject every result that the original's contract of that name rejects.
+    copy = Prover(port, original, slots)
     for subject in (DECIDE, WINNERS, NEW_MARKS):
-        yield from Prover(port, original, slots).strength_of_contracts(subject)
+        yield from copy.strength_of_contracts(subject)

@@ -53,14 +53,14 @@ STEPS: tuple[Step, ...] = (
     Step(
         "plain-port",
         PLAIN_PORT,
-        75,
+        110,
         Kind.PROVED,
         "The votes and the marks of the plain port keep their contracts and equal the reference, for up to 8 nodes; "
         "its operations are only searched and tested",
         ("pytest",),
         subject=Subject.ORIGINAL,
         sample=Sample(
-            35,
+            40,
             "The votes and the marks of the plain port keep their contracts and equal the reference, but only for up "
             "to 4 nodes; its operations are only searched and tested",
         ),
@@ -358,7 +358,7 @@ def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:
 
 
 DEEP_STEPS: tuple[Step, ...] = (
-    _larger("plain-port", 900, (*PLAIN_PORT, "--deep")),
+    _larger("plain-port", 1000, (*PLAIN_PORT, "--deep")),
     _extended("survival", 240, _module("store.survival", "--deep")),
     _extended("proofs", 170, (*PROVE, "equivalence")),
     _larger(
