@@ -15,7 +15,18 @@ from hammer2_oracle.cli import main
 from tests.support.optional_packages import needs_packages
 from tests.support.paths import ROOT
 
-RELEASES = ["07c0c7e", "cda4b16", "4852325", "169133c", "7bd7acc", "d5ebfae", "28ad891", "60f7fa0", "32d4cb0", "099532e"]
+RELEASES = [
+    "07c0c7e",
+    "cda4b16",
+    "4852325",
+    "169133c",
+    "7bd7acc",
+    "d5ebfae",
+    "28ad891",
+    "60f7fa0",
+    "32d4cb0",
+    "099532e",
+]
 
 
 def interface_of(release):

@@ -43,7 +43,7 @@ ON_THE_QUORUM = (
 )
 
 
-def it_ranks_as_specified(cluster: Any, role: int, result: Any) -> Equal:
+def the_ranking_is_as_specified(cluster: Any, role: int, result: Any) -> Equal:
     """Among members that decide alone, the focus is the slot that the specification chooses."""
     slots, nmasters = as_view(cluster)
     for first in DECIDING_ALONE:

@@ -36,33 +36,33 @@ NOTE_DAMAGE: Final = Subject("marks.note_damage", ("cluster", "slot", "written")
 def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
     """Yield the goals for up to so many slots. Each may use the earlier ones of its prover, so stop at a failure."""
     vote = Prover(port, original, slots)
-    yield vote.theorem(OWNER_OF, reference.it_returns_the_owner)  # all other goals rest on this one
+    yield vote.theorem(OWNER_OF, reference.the_owner_is_found)  # all other goals rest on this one
     yield from vote.contracts(DECIDE)
     for lemma in lemmas.ON_THE_QUORUM:
         yield vote.theorem(TRUSTED, lemma)
-    yield vote.theorem(TRUSTED, reference.it_trusts_as_the_reference_does)
+    yield vote.theorem(TRUSTED, reference.the_trusted_members_are_those_of_the_reference)
     for role in DECIDING_ALONE:
-        yield vote.theorem(DECIDE, lemmas.it_ranks_as_specified, is_alone=True, preferred=None, role=role)
-    yield vote.theorem(DECIDE, reference.it_equals_the_specification, preferred=None)
-    yield vote.theorem(DECIDE, reference.it_prefers_as_the_reference_does)
-    yield vote.theorem(RESOLVE, reference.it_stores_the_verdict)
-    yield vote.theorem(RESOLVE._replace(arguments=("cluster",)), reference.it_stores_the_verdict, preferred=None)
-    yield vote.theorem(USABLE, reference.it_uses_the_members_of_the_reference)
-    yield vote.theorem(REFUSE, reference.it_ends_the_access)
-    yield vote.theorem(HEED_MARKS, reference.it_votes_again_if_a_node_is_marked)
+        yield vote.theorem(DECIDE, lemmas.the_ranking_is_as_specified, is_alone=True, preferred=None, role=role)
+    yield vote.theorem(DECIDE, reference.the_verdict_equals_the_specification, preferred=None)
+    yield vote.theorem(DECIDE, reference.a_preferred_slot_wins_as_in_the_reference)
+    yield vote.theorem(RESOLVE, reference.the_verdict_is_stored)
+    yield vote.theorem(RESOLVE._replace(arguments=("cluster",)), reference.the_verdict_is_stored, preferred=None)
+    yield vote.theorem(USABLE, reference.the_usable_members_are_those_of_the_reference)
+    yield vote.theorem(REFUSE, reference.a_refusal_ends_the_access)
+    yield vote.theorem(HEED_MARKS, reference.a_mark_causes_a_new_vote)
 
     search = Prover(port, original, slots)
-    yield search.theorem(IDENTITY_OF, reference.it_tells_elements_apart)
+    yield search.theorem(IDENTITY_OF, reference.answers_tell_elements_apart)
     yield from search.contracts(WINNERS)
-    yield search.theorem(WINNERS, reference.it_picks_the_winners_of_the_reference)
+    yield search.theorem(WINNERS, reference.the_winners_are_those_of_the_reference)
 
     marks = Prover(port, original, slots)
     yield from marks.contracts(NEW_MARKS)
-    yield marks.theorem(NEW_MARKS, reference.it_marks_as_the_reference_does)
+    yield marks.theorem(NEW_MARKS, reference.the_new_marks_are_those_of_the_reference)
     yield marks.theorem(NEW_MARKS, reference.the_unmarked_nodes_stay_alike)
-    yield marks.theorem(NOTE_WRITE, reference.it_adds_the_new_marks)
-    yield marks.theorem(NOTE_DAMAGE, reference.it_flags_a_damaged_super_root)
-    yield marks.theorem(NOTE_DAMAGE, reference.it_flags_no_other_chain)
+    yield marks.theorem(NOTE_WRITE, reference.the_new_marks_are_added)
+    yield marks.theorem(NOTE_DAMAGE, reference.a_damaged_super_root_is_flagged)
+    yield marks.theorem(NOTE_DAMAGE, reference.no_other_chain_is_flagged)
 
     # A contract of a copy must reject every result that the original's contract of that name rejects.
     copy = Prover(port, original, slots)

@@ -93,7 +93,7 @@ def vote_in(holder: Any) -> Vote:
 # ---- structures.py
 
 
-def it_returns_the_owner(child: Any, result: Any) -> Equal:
+def the_owner_is_found(child: Any, result: Any) -> Equal:
     """The owner is the first chain upwards that is no indirect block. This is the step of an induction."""
     return result, owner(child)
 
@@ -101,52 +101,52 @@ def it_returns_the_owner(child: Any, result: Any) -> Equal:
 # ---- vote.py
 
 
-def it_trusts_as_the_reference_does(cluster: Any, result: set[int]) -> Equal:
+def the_trusted_members_are_those_of_the_reference(cluster: Any, result: set[int]) -> Equal:
     """The operations read and write only these members."""
     slots, nmasters = as_view(cluster)
     return result, trusted(slots, nmasters, REPAIRED_3)
 
 
-def it_equals_the_specification(cluster: Any, result: Any) -> Equal:
+def the_verdict_equals_the_specification(cluster: Any, result: Any) -> Equal:
     """Without a preferred slot, the focus, error and flags are those of the specified resolve under repaired-3."""
     return vote_in(result), vote_in(specified(cluster))
 
 
-def it_prefers_as_the_reference_does(cluster: Any, preferred: int | None, result: Any) -> Equal:
+def a_preferred_slot_wins_as_in_the_reference(cluster: Any, preferred: int | None, result: Any) -> Equal:
     """A preferred slot changes only the focus, and only if it is as good."""
     return vote_in(result), preferring(cluster, preferred)
 
 
-def it_stores_the_verdict(cluster: Any, preferred: int | None, result: Any) -> Equal:
+def the_verdict_is_stored(cluster: Any, preferred: int | None, result: Any) -> Equal:
     """The cluster gets the focus, error and flags of the reference."""
     return vote_in(result[0]), preferring(cluster, preferred)
 
 
-def it_votes_again_if_a_node_is_marked(cluster: Any, result: Any) -> Equal:
+def a_mark_causes_a_new_vote(cluster: Any, result: Any) -> Equal:
     """The focus is preferred. A cluster with an error keeps its focus, error and flags."""
     is_due = cluster.pmp is not None and bool(cluster.pmp.behind) and not cluster.error
     return vote_in(result[0]), preferring(cluster, cluster.focus) if is_due else vote_in(cluster)
 
 
-def it_ends_the_access(cluster: Any, result: Any) -> Equal:
+def a_refusal_ends_the_access(cluster: Any, result: Any) -> Equal:
     """The focus stays, the error is INCOMPLETE, and the other flags are those of a vote without its access."""
     flags = specified(cluster).flags & ~(CLUSTER_RDOK | CLUSTER_WROK)
     return vote_in(result[0]), Vote(cluster.focus, Error.INCOMPLETE, flags)
 
 
-def it_uses_the_members_of_the_reference(cluster: Any, access: int, result: list[int]) -> Equal:
+def the_usable_members_are_those_of_the_reference(cluster: Any, access: int, result: list[int]) -> Equal:
     """These are the trusted members whose role has the access, if the cluster has it too."""
     slots, nmasters = as_view(cluster)
     believed = trusted(slots, nmasters, REPAIRED_3)
     return result, sorted(usable(as_roster(cluster), believed, set(), cluster.flags & access))
 
 
-def it_picks_the_winners_of_the_reference(cluster: Any, voters: set[int], answers: Any, result: set[int]) -> Equal:
+def the_winners_are_those_of_the_reference(cluster: Any, voters: set[int], answers: Any, result: set[int]) -> Equal:
     """The winners answer as a majority of the masters does, or as a focus that decides alone."""
     return result, winners(as_roster(cluster), voters, answers, cluster.focus)
 
 
-def it_tells_elements_apart(function: Callable[[Any], Hashable], chain: Any, other: Any, result: Hashable) -> bool:
+def answers_tell_elements_apart(function: Callable[[Any], Hashable], chain: Any, other: Any, result: Hashable) -> bool:
     """Two chains give the same answer exactly if their type, keys and size are equal. Only no chain gives None."""
     if chain is None or other is None:
         return (result is None) == (chain is None)
@@ -169,7 +169,7 @@ def marked_by(pfs: Any, took: set[int], touched: set[int]) -> set[int]:
     return {k for group in groups for k in to_mark(group, group & took, group & touched)}
 
 
-def it_marks_as_the_reference_does(pfs: Any, took: set[int], touched: set[int], result: set[int]) -> Equal:
+def the_new_marks_are_those_of_the_reference(pfs: Any, took: set[int], touched: set[int], result: set[int]) -> Equal:
     """If a node of a group took the write, the others get a mark. Otherwise those that it touched do."""
     return result, marked_by(pfs, took, touched)
 
@@ -191,14 +191,14 @@ def the_unmarked_nodes_stay_alike(
     return True
 
 
-def it_adds_the_new_marks(pmp: Any, took: set[int], touched: set[int], result: Any) -> Equal:
+def the_new_marks_are_added(pmp: Any, took: set[int], touched: set[int], result: Any) -> Equal:
     """Afterwards ``behind`` has the old marks and the new ones."""
     if pmp is None:
         return set(), set()
     return result[0].behind, pmp.behind | marked_by(pmp, took, touched)
 
 
-def it_flags_a_damaged_super_root(cluster: Any, slot: int, written: Any, result: Any) -> Equal:
+def a_damaged_super_root_is_flagged(cluster: Any, slot: int, written: Any, result: Any) -> Equal:
     """After a failed write to a super-root, and only then, the owner's ``flags`` gain CHAIN_DAMAGED (0x40000000)."""
     is_damaged = bool(written.error) and as_slot(cluster, slot).type == PfsType.SUPROOT
     return owner(result[2]).flags, owner(written).flags | (CHAIN_DAMAGED if is_damaged else 0)
@@ -213,6 +213,6 @@ def other_flags(cluster: Any, written: Any) -> tuple[int, ...]:
     return flags
 
 
-def it_flags_no_other_chain(cluster: Any, written: Any, result: Any) -> Equal:
+def no_other_chain_is_flagged(cluster: Any, written: Any, result: Any) -> Equal:
     """The flags of a written indirect block stay, and so do those of each member and its owner."""
     return other_flags(result[0], result[2]), other_flags(cluster, written)
