@@ -20,6 +20,8 @@ jobs:
             names: failures-mutation injected-bugs tests
           - part: protocol
             names: calibration conditions locking protocol protocol-deep protocol-proofs
+          - part: plain-port
+            names: plain-port
           - part: store
             names: schedules state-machine survival
           - part: mutation
@@ -28,8 +30,8 @@ jobs:
             names: interleavings interleavings-random late-nodes real-cluster
           - part: original
             names: >-
-              claims contracts every-small-configuration operations original-advice plain-port proofs properties
-              quorum recorded-original votes
+              claims contracts every-small-configuration operations original-advice proofs properties quorum
+              recorded-original votes
           - part: upstream
             names: >-
               advice c-example callers check-proofs collect-interleavings collect-random findings recorded-current

@@ -284,8 +284,8 @@ def test_a_larger_scope_is_added_and_a_smaller_one_changes_nothing(commands, ind
         return {*index.installed}
 
     first = installed_for(environment.Scope.ORIGINAL)
-    assert first >= {"z3-solver", "crosshair-tool", "hatchling", "icontract", "asttokens", "six"}
-    assert first.isdisjoint({"cvc5", "llvmlite", "pytest", "mypy", "babel"})
+    assert first >= {"z3-solver", "crosshair-tool", "hatchling", "icontract", "asttokens", "six", "pytest"}
+    assert first.isdisjoint({"cvc5", "llvmlite", "pytest-xdist", "mypy", "babel"})
     assert installed_for(environment.Scope.COMMANDS) >= first | {"cvc5", "llvmlite"}
     assert kinds(commands) == ["install", "link", "optional"]
     installed_for(environment.Scope.ORIGINAL)
@@ -422,15 +422,11 @@ def test_ci_runs_lint_and_verify_and_test_and_stops_at_the_first_failure(tmp_pat
     (tmp_path / ".ci").mkdir()
     shutil.copy(ROOT / ".ci" / "run", tmp_path / ".ci" / "run")
     bin_directory = script(tmp_path / "bin" / "make", 'echo "$1"; test "$1" != "$BAD"').parent
-    script(tmp_path / ".venv" / "bin" / "hammer2-cluster", 'echo "$1"; test "$1" != "$BAD"')
-    script(tmp_path / ".venv" / "bin" / "python", 'echo "$2"; test "$2" != "$BAD"')
     for bad, expected in {
-        "": ["lint", "verify-all", "conform", "pytest", "fuzz-all", "test"],
+        "": ["lint", "verify-all", "fuzz-all", "test"],
         "lint": ["lint"],
         "verify-all": ["lint", "verify-all"],
-        "conform": ["lint", "verify-all", "conform"],
-        "pytest": ["lint", "verify-all", "conform", "pytest"],
-        "test": ["lint", "verify-all", "conform", "pytest", "fuzz-all", "test"],
+        "test": ["lint", "verify-all", "fuzz-all", "test"],
     }.items():
         finished = subprocess.run(
             [tmp_path / ".ci" / "run"],

@@ -41,6 +41,7 @@ DECLARED |= {
     for extra in PYPROJECT["project"]["optional-dependencies"].values()
     for requirement in extra
 }
+DECLARED.remove("pytest")  # a step runs it as a command; importing it would make every file an input of that step
 MAY_IMPORT = {
     "hammer2_spec": set[str](),
     "hammer2_cluster": {"hammer2_spec", "fastcrc", "icontract", "msgspec", "zmq"},

@@ -61,7 +61,7 @@ class MajorityLemma:
             or not isinstance(slots, Members)
             or min(slots.holds, default=0) < 0
         ):
-            return DECLINED  # type: ignore[no-any-return]
+            return DECLINED  # type: ignore[no-any-return]  # any stub may return this marker
         return Provided(
             is_below(slots, inputs.nodes), "a slot without a node", lifter.lift(is_majority, cluster, slots)
         )

@@ -236,7 +236,7 @@ class Prover:
         [pointer] = map(optional, arguments.values())
         chain = pointer.value
         if not isinstance(chain, Reference) or any(ABOVE not in each.fields for _, each in chain.targets()):
-            return DECLINED  # type: ignore[no-any-return]
+            return DECLINED  # type: ignore[no-any-return]  # any stub may return this marker
         bref: Any = self._lifter.read(chain, "bref")
         is_indirect = equal(self._lifter.read(bref, "type"), BrefType.INDIRECT)
         owner = choose(is_indirect, self._lifter.read(chain, ABOVE), chain)

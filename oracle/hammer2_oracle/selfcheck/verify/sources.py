@@ -45,8 +45,13 @@ DYNAMIC: Final = frozenset(
     }
 )
 """Functions that load modules which no import statement names."""
-RESOLVED: Final = ("hammer2_spec._compat", "hammer2_oracle.cli", "hammer2_proofs.engines.mutation.injection")
-"""These load only aliases, the named command and the code under test, which are all followed anyway."""
+RESOLVED: Final = (
+    "hammer2_spec._compat",
+    "hammer2_oracle.cli",
+    "hammer2_proofs.engines.mutation.injection",
+    "hammer2_proofs.plain.folder",
+)
+"""These load only aliases, the named command, the code under test and the example, which are all followed anyway."""
 FACADE = "hammer2_cluster"
 API = ("hammer2_cluster.store.api.", "hammer2_cluster.reference")
 """The package loads its API on first use, so only modules that import names from the package depend on the API."""

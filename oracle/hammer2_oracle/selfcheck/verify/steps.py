@@ -55,14 +55,12 @@ STEPS: tuple[Step, ...] = (
         PLAIN_PORT,
         110,
         Kind.PROVED,
-        "The votes and the marks of the plain port keep their contracts and equal the reference, for up to 8 nodes; "
-        "its operations are only searched and tested",
-        ("pytest",),
+        "The plain port's votes and marks keep their contracts, for up to 8 nodes; its operations are only tested",
         subject=Subject.ORIGINAL,
         sample=Sample(
             40,
-            "The votes and the marks of the plain port keep their contracts and equal the reference, but only for up "
-            "to 4 nodes; its operations are only searched and tested",
+            "The plain port's votes and marks keep their contracts, but only up to 4 nodes were proved; its operations "
+            "are only tested",
         ),
         is_first=True,
     ),
@@ -71,7 +69,7 @@ STEPS: tuple[Step, ...] = (
         (*PROVE, "--solver", "z3", SMALL_EQUIVALENCE, *QUORUM_INDUCTION, *QUORUM_PROPERTIES),
         7,
         Kind.PROVED,
-        "The count of votes for a quorum meets its specification, for any number of nodes",
+        "The count of votes is as specified, for any number of nodes",
         quick=True,
         subject=Subject.ORIGINAL,
     ),
@@ -109,7 +107,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "survival",
         _module("store.survival"),
-        170,
+        140,
         Kind.PROVED,
         "The protocol keeps every acknowledged write while a majority of the masters' disks survives",
         ("cvc5",),
@@ -136,7 +134,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "proofs",
         joined((*PROVE, SMALL_EQUIVALENCE), (*PROVE, "induction", "counting", "sizes", "completeness", "master-count")),
-        105,
+        95,
         Kind.PROVED,
         "The choice of the copy to read (resolve) equals its specification, with any set of repairs",
         ("cvc5",),
@@ -156,7 +154,7 @@ STEPS: tuple[Step, ...] = (
         60,
         Kind.PROVED,
         "The repaired operations vote and choose a copy as specified, and in a model the marks of repaired-3 keep "
-        "every accepted write, for up to 8 nodes; that they take these steps in the right order is only tested",
+        "every accepted write, for up to 8 nodes; the order of their steps is only tested",
         subject=Subject.ORIGINAL,
     ),
     Step(
@@ -231,7 +229,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "late-nodes",
         _module("original.operations.lateness"),
-        210,
+        170,
         about="The repaired operations keep their rules when nodes answer late, in the orders that a heuristic "
         "search picks",
         subject=Subject.ORIGINAL,
@@ -275,7 +273,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "real-cluster",
         _module("original.interleavings", "--on", "cluster"),
-        330,
+        300,
         about="The reference's real commit and resync keep the invariants in a systematic test, which is no proof",
         subject=Subject.ORIGINAL,
         sample=Sample(80, "The reference's real commit and resync keep the invariants in a sample of their test"),

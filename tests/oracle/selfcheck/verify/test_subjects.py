@@ -102,7 +102,7 @@ def test_a_claim_counts_only_the_share_that_checks_it(verify, subject, outcome):
 @pytest.mark.slow
 @pytest.mark.parametrize("subjects", [[], ["original"]])
 def test_the_pass_of_a_sample_is_reused_only_for_the_sample(verify, subjects):
-    searches = {"interleavings", "real-cluster", "late-nodes"}
+    searches = {"plain-port", "interleavings", "real-cluster", "late-nodes"}
 
     def names(field, *options):
         return {step["name"] for step in json.loads(verify("--json", *subjects, *options))["steps"] if step[field]}
