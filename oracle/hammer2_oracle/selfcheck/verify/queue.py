@@ -56,7 +56,9 @@ class _Request:
     @property
     def rank(self) -> tuple[Stage, int, int]:
         """Only the first stage begins with its first and then its quickest step, for an early result."""
-        cost = 0 if self.account.step.is_first else self.account.step.cpu_budget
+        if self.stage is Stage.QUICK and self.account.step.is_first:
+            return self.stage, 0, 0
+        cost = self.account.step.cpu_budget
         return self.stage, self.account.granted, cost if self.stage is Stage.QUICK else -cost
 
 

@@ -90,7 +90,7 @@ class Step(NamedTuple):
     is_sample: bool = False
     """Whether this is only the sample of the step of that name."""
     is_first: bool = False
-    """Whether it starts before the quicker steps too."""
+    """Whether its quick pieces come before all others."""
 
     @property
     def quick_form(self) -> "Step | None":
