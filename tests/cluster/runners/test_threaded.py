@@ -142,8 +142,10 @@ def test_slow_node_does_not_block_clients(running: Running) -> None:
 @pytest.mark.claims("C02", "C80")
 def test_hung_medium_affects_only_its_node(running: Running) -> None:
     running.devices[2].faults.append(Fault(Kind.HANG))
-    running.load_all(10)
+    running.load_all(5)
     assert running.threads.nodes[2].owes > 0
+    running.load_all(10)  # these steps pass the limit of the node's queue
+    assert not running.threads.nodes[2].connected
     running.check_nodes((0, 1))
 
 
