@@ -14,8 +14,10 @@ from itertools import combinations, permutations
 from typing import NamedTuple
 
 from filesystem import Refused
+from marks import SOFT
 from schedules import Choices, Schedule, all_schedules
 from serial_model import Element, Serial
+from structures import nodes_with
 from tree import NO_ROOM, Block, Node, Tree, block, entries_of
 
 from hammer2_spec.vocabulary import Lookup, PfsType
@@ -163,30 +165,25 @@ def content_of(chain: Block) -> Element:
     return Element(chain.stored[:2], {key: content_of(entry) for key, entry in entries_of(chain).items()})
 
 
-def slots_with(tree: Tree, *roles: int) -> set[int]:
-    """Return the nodes that have one of these roles."""
-    return {slot for slot, node in enumerate(tree.nodes) if node.role in roles}
-
-
 def filesystems_of(tree: Tree) -> set[int]:
     """Return the keys that a majority of the masters, or any soft master, has in its super-root."""
-    soft_masters = slots_with(tree, PfsType.SOFT_MASTER)
-    writers = soft_masters or slots_with(tree, PfsType.MASTER)
+    soft_masters = nodes_with(tree.pfs, (PfsType.SOFT_MASTER,))
+    writers = soft_masters or nodes_with(tree.pfs, (PfsType.MASTER,))
     copies = Counter(key for slot in writers for key in entries_of(block(tree.super_roots.member(slot))))
     return {key for key in copies if soft_masters or 2 * copies[key] > len(writers)}
 
 
 def may_be_refused(tree: Tree, call: Call) -> bool:
     """Return whether faults excuse a refusal. They do not while a majority of the masters decides, and is healthy."""
-    if slots_with(tree, PfsType.SOFT_MASTER) or "super" in call.arguments:
+    if nodes_with(tree.pfs, (PfsType.SOFT_MASTER,)) or "super" in call.arguments:
         return bool(tree.faulted)  # the focus decides alone
-    masters = slots_with(tree, PfsType.MASTER)
+    masters = nodes_with(tree.pfs, (PfsType.MASTER,))
     return 2 * len(masters - tree.faulted) <= len(masters)
 
 
 def wrong_outcome(scenario: Scenario, tree: Tree, results: dict[str, object]) -> str | None:
     """Compare the end of a run with the serial orders, in which a read that faults have stopped takes no part."""
-    current = slots_with(tree, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE) or set(range(len(tree.nodes)))
+    current = nodes_with(tree.pfs, SOFT) or set(range(len(tree.nodes)))
     roots = [content_of(block(tree.root.member(slot))) for slot in sorted(current - tree.pfs.behind)]
     if any(root != roots[0] for root in roots):
         return "the unmarked nodes differ"

@@ -2,7 +2,6 @@
 
 import inspect
 import time
-import traceback
 from collections.abc import Callable, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
@@ -70,7 +69,7 @@ class Reproduction:
         values["result"] = tuple(changed) if is_procedure else result
         try:
             answer = self._ask(theorem, values, self.parameters)
-        except Exception as error:  # noqa: BLE001 - likewise
+        except Exception as error:  # noqa: BLE001 - a contract of the user may raise anything
             return "\n".join([*lines, drawing.row("returns", result), f"theorem   raises {self._described(error)}"])
         if isinstance(answer, tuple) and not self.parameters:
             found, expected = answer
@@ -111,8 +110,10 @@ class Reproduction:
         return theorem(*(values[name] for name in self._inputs_of(theorem, parameters)))
 
     def _described(self, error: Exception) -> str:
-        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if self.port.has(frame.filename)]
-        place = f" at {self.port.shown(frames[-1].filename)}:{frames[-1].lineno}" if frames else ""
+        place = ""
+        if found := self.port.place_of(error):
+            file, line = found
+            place = f" at {file}:{line}"
         return f"{type(error).__name__}{place}: {' '.join(str(error).splitlines()[:2])}"
 
     def _values(self, question: Sequence[Truth], read: Read) -> dict[str, Any]:

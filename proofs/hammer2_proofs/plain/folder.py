@@ -67,6 +67,11 @@ class Port:
         """Return a file's path as the user has given its folder."""
         return self.folder / Path(file).name if self.has(file) else Path(file)
 
+    def place_of(self, error: BaseException) -> tuple[Path, int] | None:
+        """Return the innermost file and line of the folder that an exception has passed."""
+        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if self.has(frame.filename)]
+        return (self.shown(frames[-1].filename), frames[-1].lineno or 1) if frames else None
+
     def unfit(self, function: Callable[..., Any], cause: str) -> Unfit:
         """Return the error for a function."""
         code = inspect.unwrap(function).__code__
@@ -76,10 +81,9 @@ class Port:
         try:
             return import_module(name)
         except (Exception, SystemExit) as error:  # noqa: BLE001 - the user's code may raise anything
-            frames = [frame for frame in traceback.extract_tb(error.__traceback__) if self.has(frame.filename)]
-            file, line = (frames[-1].filename, frames[-1].lineno) if frames else (str(self.folder / f"{name}.py"), 1)
+            file, line = self.place_of(error) or (self.folder / f"{name}.py", 1)
             cause = traceback.format_exception_only(error)[-1].strip().partition("\n")[0]
-            raise Unfit(self.shown(file), line or 1, cause) from None
+            raise Unfit(file, line, cause) from None
 
     def _require_plain_fields(self, name: str, fields: tuple[str, ...]) -> None:
         """The proof takes a field as a place in memory, so no code may run when one is read or written."""
@@ -113,12 +117,12 @@ def contracts_of(function: Callable[..., Any]) -> list[Callable[..., Any]]:
 
 
 def _parsed(file: Path) -> ast.Module:
-    text = file.read_bytes()
     try:
-        compile(text, file, "exec", dont_inherit=True)
+        tree = ast.parse(file.read_bytes(), file)
+        compile(tree, file, "exec", dont_inherit=True)  # only this finds errors such as a misplaced return
     except (SyntaxError, ValueError) as error:
         raise Unfit(file, getattr(error, "lineno", None) or 1, f"syntax error: {error.args[0]}") from None
-    return ast.parse(text)
+    return tree
 
 
 @contextmanager

@@ -51,7 +51,7 @@ class PortLifter(Lifter):
             copies = tuple(map(self._copy, arguments))
         finally:
             self._assignable, self._assigned, self._call_cache = (), {}, cache
-        return copies, values.conjunction(*(values.negation(each.when) for each in self.demanded[earlier:]))
+        return copies, self._defined_since(earlier)
 
     def read(self, reference: Reference, field: str) -> Value:
         """Return the present value of a field."""

@@ -53,7 +53,7 @@ class MajorityLemma:
                 self.function, self.lifted = function, lifter.lifted
                 self._parameters = [*inspect.signature(function).parameters]
 
-    def stub(self, arguments: Mapping[str, Value], inputs: Inputs, lifter: Lifter) -> Provided:
+    def stub(self, arguments: Mapping[str, Value], inputs: Inputs, lifter: Lifter) -> Value | Provided:
         """Return the value of a call, if the lemma covers its arguments."""
         cluster, slots = (arguments[name] for name in self._parameters)
         if (
@@ -61,7 +61,7 @@ class MajorityLemma:
             or not isinstance(slots, Members)
             or min(slots.holds, default=0) < 0
         ):
-            return DECLINED  # type: ignore[no-any-return]  # any stub may return this marker
+            return DECLINED
         return Provided(
             is_below(slots, inputs.nodes), "a slot without a node", lifter.lift(is_majority, cluster, slots)
         )

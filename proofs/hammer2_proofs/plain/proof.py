@@ -9,11 +9,13 @@ reference. A precondition is proved too, and not assumed, so it can hide no inpu
 """
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Final
 
 from hammer2_cluster.original.votes import DECIDING_ALONE
 from hammer2_proofs.plain import lemmas, reference
 from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.plain.majority import MajorityLemma
 from hammer2_proofs.plain.prover import Goal, Prover, Subject
 
 VOTE: Final = ("Cluster.focus", "Cluster.error", "Cluster.flags")
@@ -35,7 +37,9 @@ NOTE_DAMAGE: Final = Subject("marks.note_damage", ("cluster", "slot", "written")
 
 def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
     """Yield the goals for up to so many slots. Each may use the earlier ones of its prover, so stop at a failure."""
-    vote = Prover(port, original, slots)
+    new_prover = partial(Prover, port, original, slots, MajorityLemma(port, slots))
+
+    vote = new_prover()
     yield vote.theorem(OWNER_OF, reference.the_owner_is_found)  # all other goals rest on this one
     yield from vote.contracts(DECIDE)
     for lemma in lemmas.ON_THE_QUORUM:
@@ -51,12 +55,12 @@ def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
     yield vote.theorem(REFUSE, reference.a_refusal_ends_the_access)
     yield vote.theorem(HEED_MARKS, reference.a_mark_causes_a_new_vote)
 
-    search = Prover(port, original, slots)
+    search = new_prover()
     yield search.theorem(IDENTITY_OF, reference.answers_tell_elements_apart)
     yield from search.contracts(WINNERS)
     yield search.theorem(WINNERS, reference.the_winners_are_those_of_the_reference)
 
-    marks = Prover(port, original, slots)
+    marks = new_prover()
     yield from marks.contracts(NEW_MARKS)
     yield marks.theorem(NEW_MARKS, reference.the_new_marks_are_those_of_the_reference)
     yield marks.theorem(NEW_MARKS, reference.the_unmarked_nodes_stay_alike)
@@ -65,6 +69,6 @@ def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
     yield marks.theorem(NOTE_DAMAGE, reference.no_other_chain_is_flagged)
 
     # A contract of a copy must reject every result that the original's contract of that name rejects.
-    copy = Prover(port, original, slots)
+    copy = new_prover()
     for subject in (DECIDE, WINNERS, NEW_MARKS):
         yield from copy.strength_of_contracts(subject)

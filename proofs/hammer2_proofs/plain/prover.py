@@ -83,7 +83,7 @@ class Goal(NamedTuple):
 class Prover:
     """A sequence of goals about the same symbolic arguments."""
 
-    def __init__(self, port: Port, original: Port, slots: int) -> None:
+    def __init__(self, port: Port, original: Port, slots: int, majority: MajorityLemma) -> None:
         self._port: Final = port
         self._original: Final = original
         self._inputs: Final = Inputs(slots)
@@ -92,7 +92,7 @@ class Prover:
         owners = [inspect.unwrap(each.function("structures.owner_of")) for each in (port, original)]
         stubs: dict[Function, Function] = dict.fromkeys([*owners, reference.owner], self._owner)
         stubs[hammer2_cluster.original.resolve.quorum] = self._quorum
-        self._majority: Final = MajorityLemma(port, slots)
+        self._majority: Final = majority
         if self._majority.function:
             stubs[self._majority.function] = self._is_quorum
         self._lifter: Final = SizeLifter(stubs, self._inputs.masters)
@@ -231,18 +231,18 @@ class Prover:
             cause = REMEDIES.get(refusal.construct, f"this form of {refusal.construct}")
         return Unfit(file, refusal.place.line, f"outside the dialect: {cause}")
 
-    def _owner(self, **arguments: Value) -> Provided:
+    def _owner(self, **arguments: Value) -> Value | Provided:
         """Stand for ``owner_of``, as the induction hypothesis. The step is proved of a chain that lacks ABOVE."""
         [pointer] = map(optional, arguments.values())
         chain = pointer.value
         if not isinstance(chain, Reference) or any(ABOVE not in each.fields for _, each in chain.targets()):
-            return DECLINED  # type: ignore[no-any-return]  # any stub may return this marker
+            return DECLINED
         bref: Any = self._lifter.read(chain, "bref")
         is_indirect = equal(self._lifter.read(bref, "type"), BrefType.INDIRECT)
         owner = choose(is_indirect, self._lifter.read(chain, ABOVE), chain)
         return Provided(negation(pointer.none), "an attribute of None", owner)
 
-    def _is_quorum(self, **arguments: Value) -> Provided:
+    def _is_quorum(self, **arguments: Value) -> Value | Provided:
         return self._majority.stub(arguments, self._inputs, self._lifter)
 
     def _quorum(self, **arguments: Value) -> Value:

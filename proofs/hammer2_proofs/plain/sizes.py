@@ -58,9 +58,7 @@ class SizeLifter(PortLifter):
         elements = [members.has(slot) for slot in range(MAXCLUSTER)]
         if all(isinstance(each, bool) for each in elements) or not members.holds.keys() <= {*range(MAXCLUSTER)}:
             return super().size_of(members)
-        key = tuple(
-            formula(element).get_id() if not isinstance(element, bool) else -1 - element for element in elements
-        )
+        key = tuple(formula(element).get_id() for element in elements)
         if key not in self._sets:
             new = Sized(elements, z3.Int(f"size{len(self._sets)}"))
             self.laws += laws(new, list(self._sets.values()), self._masters)

@@ -2,7 +2,7 @@
 
 An *obligation* is a goal with hypotheses, lifted from the Python code for a solver. This module validates the options,
 and picks one of five jobs in ``cli.reports``: proving the reference's obligations, proving a port's C or a copy of the
-plain port (``--source``), exploring ``xop_collect``, or mutation testing (``--mutation``, or ``teeth`` here).
+plain port (``--source``), exploring ``xop_collect``, or mutation testing (``--mutation``).
 """
 
 import re
@@ -37,6 +37,7 @@ REQUESTED: Final = (
     *("function", "slots", "directory", "compiler", "assumed"),
 )
 SOURCE_OPTIONS: Final = (*REQUESTED, "properties_only", "profile")
+REFERENCE_OPTIONS: Final = ("solver", "listing", "smt2", "teeth")  # the last is the released parameter of --mutation
 
 
 @click.command("prove")
@@ -220,7 +221,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
 def _reject_options_with_a_folder(
     names: tuple[str, ...], semantics: Semantics | Repairs, decision: Decision | Vote
 ) -> None:
-    for option in given_options("solver", "listing", "smt2", "teeth", *(set(SOURCE_OPTIONS) - {"slots"})):
+    for option in given_options(*REFERENCE_OPTIONS, *(set(SOURCE_OPTIONS) - {"slots"})):
         raise click.UsageError(f"{option.opts[0]} does not apply to --source FOLDER; leave it out")
     if names:
         raise click.UsageError("--source FOLDER takes no NAME, because its theorems rest on each other")
@@ -238,7 +239,7 @@ def _prove_source(
     as_json: bool,
     port: dict[str, Any],
 ) -> ExitStatus:
-    for option in given_options("solver", "listing", "smt2", "teeth"):
+    for option in given_options(*REFERENCE_OPTIONS):
         raise click.UsageError(f"{option.opts[0]} does not apply to --source; leave it out")
     if decision.name == "collect":
         raise click.UsageError("--source proves --decision resolve or check; conform tests collect")

@@ -4,6 +4,7 @@ The tests are its state machine, the search of every order of that machine's rul
 The first failure ends the run.
 """
 
+import operator
 import os
 import subprocess
 import sys
@@ -94,10 +95,6 @@ def _failure(lines: list[str], summary: str, reproduction: str, status: ExitStat
     return NotPassed("\n".join([*lines, f"{NAME}: {summary}", f"Reproduce with: {reproduction}"]), status)
 
 
-def _perform(piece: Callable[[], str]) -> str:
-    return piece()
-
-
 @click.command(help=__doc__)
 @click.argument("folder", type=click.Path(exists=True, file_okay=False, path_type=Path))
 @click.option("--quick", is_flag=True, help=f"Prove only {FEW_SLOTS} slots, and leave out the comparison.")
@@ -111,7 +108,7 @@ def main(folder: Path, quick: bool, deep: bool) -> None:
     if deep:
         pieces.append(partial(run_tests, folder, "-m", "deep"))
     try:
-        only_tested, *_ = results_of(_perform, pieces, sampled)
+        only_tested, *_ = results_of(operator.call, pieces, sampled)
     except NotPassed as failure:
         print(failure)
         sys.exit(failure.status)

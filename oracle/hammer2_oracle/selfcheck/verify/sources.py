@@ -174,10 +174,8 @@ class Sources:
         if not imported:
             return self.files
         example = self._example if EXAMPLE in command else set()
-        for file in (file for file in example if file.suffix == ".py"):
-            for dotted, _ in imports_of(syntax_of(file.read_bytes()), file):
-                if dotted.startswith(OWN_PREFIX):
-                    imported |= _imported_from(dotted, self._modules) or {}
+        for dotted in _own_imports_of(example):
+            imported |= _imported_from(dotted, self._modules) or {}
         strings = set(command).union(*(syntax.strings for syntax in imported.values()))
         named = {text.rpartition("/")[2] for text in strings}
         while more := _included_by(path for path in self._data if path.name in named) - named:
@@ -194,6 +192,13 @@ def _names_below(root: Path, folder: str) -> Iterator[str]:
             is_ignored = name.startswith(".") or name.endswith((".md", ".pyi")) or name in BUILT
             if not is_ignored:
                 yield f"{prefix}/{name}"
+
+
+def _own_imports_of(files: Iterable[Path]) -> set[str]:
+    """Return the names that the Python files among these import from our packages."""
+    modules = (file for file in files if file.suffix == ".py")
+    names = {dotted for file in modules for dotted, _ in imports_of(syntax_of(file.read_bytes()), file)}
+    return {name for name in names if name.startswith(OWN_PREFIX)}
 
 
 def _included_by(files: Iterable[Path]) -> set[str]:

@@ -99,13 +99,16 @@ class Lifter(Expressions):
     @property
     def defined(self) -> Truth:
         """The condition that nothing lifted so far raises."""
-        return conjunction(*(negation(demanded.when) for demanded in self.demanded))
+        return self._defined_since(0)
+
+    def _defined_since(self, earlier: int) -> Truth:
+        return conjunction(*(negation(demanded.when) for demanded in self.demanded[earlier:]))
 
     def lift_partial(self, function: Callable[..., object], *arguments: Value | FunctionType) -> tuple[Any, Truth]:
         """Return the value of a call, and the condition that this call raises nothing."""
         earlier = len(self.demanded)
         value = self.lift(function, *arguments)
-        return value, conjunction(*(negation(demanded.when) for demanded in self.demanded[earlier:]))
+        return value, self._defined_since(earlier)
 
     def statements(
         self, function: Callable[..., object], body: Sequence[ast.stmt], names: Names, path: Truth = True
