@@ -56,3 +56,44 @@ def test_write_failure_after_the_session_ended_still_disables_the_node(cluster: 
     cluster.failures.write_failed(0, 1)
     assert not cluster.failures.is_mounted(1)
     assert not cluster.control.state.nodes[1].eligible
+
+
+@pytest.fixture
+def two_clients() -> Cluster:
+    """Return a cluster whose slave has missed a write of client 1, and is away."""
+    cluster = Cluster(slaves=1, clients=2, tasks=4)
+    cluster.sim.run(1, cluster.put(1, b"c", b"old"))
+    cluster.failures.disconnected(3)
+    cluster.sim.settle()
+    return cluster
+
+
+def test_pass_of_an_earlier_session_admits_no_node_after_the_restamp(two_clients: Cluster) -> None:
+    cluster, sim = two_clients, two_clients.sim
+    cluster.mount_again(3)
+    sim.start("task 3", cluster.resync(3).run())
+    while not cluster.control.taken["SyncBegin"]:
+        sim.happen()
+    sim.paused.add("task 3")
+    sim.run(0, cluster.sessions[0].open())
+    sim.paused.clear()
+    sim.settle()
+    assert cluster.control.now.node(3).durable_tid == cluster.control.now.client(0).tid
+
+
+def test_write_does_not_wait_for_a_node_that_the_restamp_has_passed_over(two_clients: Cluster) -> None:
+    def without_news_of_the_slave(events):
+        return next(event for event in events if (event.what, event.node, event.client) != ("answer", 3, 0))
+
+    cluster, sim = two_clients, two_clients.sim
+    sim.start(0, cluster.sessions[0].open())
+    sim.paused.add(0)
+    cluster.mount_again(3)
+    sim.run("task 3", cluster.resync(3).run())
+    sim.paused.clear()
+    while not sim.has_ended(0):
+        sim.happen(without_news_of_the_slave)
+    assert cluster.control.may("Deliver", 0, 3), "the slave takes writes, and lacks the restamp"
+    sim.run(0, cluster.put(0, b"c", b"new"))
+    assert sim.now == 0, "another client would have preempted this one after the grace period"
+    assert sim.run(0, cluster.get(0, b"c")) == b"new"

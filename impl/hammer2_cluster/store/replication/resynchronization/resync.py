@@ -66,6 +66,12 @@ def is_out_of_sync(control: Control, n: int) -> bool:
     return needs_sync(state.clients[sessions[0]], node) if sessions else not node.eligible
 
 
+def _is_outdated(state: State, tid: int) -> bool:
+    """Return whether a write or a restamp follows a version. No step would bring it to a node that is admitted now."""
+    sessions = (state.clients[number] for number in _by_epoch(state.clients))
+    return any(tid == session.prior_tid != session.tid for session in sessions)
+
+
 class Resync:
     """The resync task of one node.
 
@@ -166,7 +172,7 @@ class Resync:
             top = await steps.at(primary, partial(self._begin, client, sources))
             await steps.at_target(self._resume)
             snapshots = await self._copy(client, sources, {primary: top})
-            await steps.at(self.target, partial(self._switch, client, steps.root, sources, snapshots))
+            await steps.at(self.target, partial(self._switch, steps.root, sources, snapshots))
         except BaseException as error:
             self._abandon_pass(error)
             raise
@@ -209,7 +215,7 @@ class Resync:
         state = self.control.state
         for number in _by_epoch(state.clients):
             client = state.clients[number]
-            if client.phase is Phase.WRITE:
+            if client.phase is Phase.WRITE or _is_outdated(state, client.tid):
                 continue
             for source, node in enumerate(state.nodes):
                 has_version = node.durable_tid == node.volatile_tid == client.tid
@@ -315,11 +321,11 @@ class Resync:
         on_receipt = max(self.failures.evidence.committed, await sources.receipt_of(sources.primary))
         return on_receipt if 0 < last_write(sources.lineage) <= on_receipt <= tid else 0
 
-    async def _switch(self, client: int, root: StoredChain, sources: Sources, snapshots: SnapshotCopy | None) -> None:
+    async def _switch(self, root: StoredChain, sources: Sources, snapshots: SnapshotCopy | None) -> None:
         """Switch to the copied version, atomically and durably, unless the pass was overtaken. Runs at the target."""
         volume = root.volume
         tid = self.control.now.node(self.target).copied_tid
-        if not self.control.may(Action.SYNC_FINISH, self.target) or self._is_overtaken(client):
+        if not self.control.may(Action.SYNC_FINISH, self.target) or self._is_overtaken():
             raise RestartPass(Restart.OVERTAKEN)
         old = Version(root.bref.mirror_tid, volume.header.lineage)
         trusted_tid = min(old.tid, shared_tid(old, Version(tid, sources.lineage), [await committed_tid(volume)]))
@@ -343,15 +349,14 @@ class Resync:
                 raise volume.failed
             if sources.committed_tid and root.bref.key == dirhash(LABEL):
                 await write_receipt(volume, tid, sources.committed_tid)
-            if not self._admit(root, tid, lambda: not self._is_overtaken(client)):
+            if not self._admit(root, tid, lambda: not self._is_overtaken()):
                 self.failures.disconnected(self.target, Cause.STALL)  # the remount undoes this flush
                 raise RestartPass(Restart.OVERTAKEN)
 
-    def _is_overtaken(self, client: int) -> bool:
-        """Return whether a client has begun a write since its version was pinned."""
-        now = self.control.now
-        session = now.client(client)
-        return now.node(self.target).copied_tid == session.prior_tid != session.tid
+    def _is_overtaken(self) -> bool:
+        """Return whether the pinned version has become outdated."""
+        state = self.control.state
+        return _is_outdated(state, state.nodes[self.target].snapshot_tid)
 
     @contracts.require(lambda root, tid: root.bref.mirror_tid == tid, "the whole tree was flushed as that version")
     @contracts.require(lambda root, tid: is_confirmed(root.volume, tid), "the copy is durable")

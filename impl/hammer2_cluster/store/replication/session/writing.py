@@ -46,7 +46,7 @@ class Writer:
     async def wait_for_last_write(self, kind: WriteKind) -> None:
         """Wait until all nodes in sync have taken the last write. Evict those that exceed the grace period."""
         context = self._context
-        is_over = partial(context.holds_or_is_hopeless, partial(self.may_begin, kind))
+        is_over = partial(context.holds_or_is_hopeless, lambda: self.may_begin(kind) or self._has_passed_over_a_node())
         with context.on.at_most(context.on.spare(context.grace)):
             await context.on.wait(is_over, "the last write to reach all nodes")
         if is_over():
@@ -55,6 +55,15 @@ class Writer:
             state = context.control.now.node(node)
             if state.eligible and state.volatile_tid != context.client.tid:
                 context.failures.disconnected(node, Cause.STALL)
+
+    def _has_passed_over_a_node(self) -> bool:
+        """Return whether a node in sync lacks the last version, and no step will bring it. Only a new session helps.
+
+        A restamp passes over a node of whose return the client has not yet heard.
+        """
+        context = self._context
+        idle = [node for node, item in enumerate(context.root.array[: len(context.failures.devices)]) if not item.owes]
+        return any(context.may(Action.DELIVER, node) for node in idle)
 
     async def begin(self, kind: WriteKind) -> None:
         """Begin a new version on the nodes that have the last one (L1397-1401). Raises QuorumLostError."""
