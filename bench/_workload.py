@@ -8,7 +8,7 @@ from typing import Final
 
 import hammer2_cluster
 from bench._group_history import HOLE, Content, Outcome, Request, Result
-from hammer2_cluster.store.files.view import Listing
+from hammer2_cluster.storage.files.view import Listing
 
 NAMES: Final = "abcd"
 EDGES: Final = (0, 100, 512, 700, 5000, 65_000, 65_536, 66_000, 131_072, 132_000)

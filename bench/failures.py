@@ -8,12 +8,12 @@ from itertools import count
 
 from bench import Figure
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.faults import FaultyDevice
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.replication.resynchronization.resync import CHECKPOINT_EVERY
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.faults import FaultyDevice
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.store.service import Service
 from hammer2_spec.vocabulary import PfsType
 

@@ -27,7 +27,7 @@ import hammer2_cluster
 from bench import Figure, not_compared
 from bench._nodes import served
 from bench._process import side_by_side
-from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.storage.device.file import FileDevice
 
 VALUE = b"x" * 100
 OPERATIONS = 300

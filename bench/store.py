@@ -19,16 +19,16 @@ from bench._process import side_by_side
 from bench._release import compared, pythons
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref, ClusterItem
-from hammer2_cluster.store.device.faults import FaultyDevice
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.deletion import delete
-from hammer2_cluster.store.tree.flush import sync
-from hammer2_cluster.store.tree.insertion import create
-from hammer2_cluster.store.tree.lookup import lookup, stored
-from hammer2_cluster.store.tree.making import format_volume, open_volume
-from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.storage.device.faults import FaultyDevice
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.deletion import delete
+from hammer2_cluster.storage.tree.flush import sync
+from hammer2_cluster.storage.tree.insertion import create
+from hammer2_cluster.storage.tree.lookup import lookup, stored
+from hammer2_cluster.storage.tree.making import format_volume, open_volume
+from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Lookup, Resolve
 
 SEED = 20150330

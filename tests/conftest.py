@@ -18,12 +18,12 @@ from hypothesis.database import DirectoryBasedExampleDatabase, choices_to_bytes
 from hypothesis.internal import observability
 
 from hammer2_cluster.core import host
+from hammer2_cluster.replication import engine, soft
 from hammer2_cluster.runners import threaded
+from hammer2_cluster.storage.device import delays
 from hammer2_cluster.store import service
 from hammer2_cluster.store.api.client import connection
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
-from hammer2_cluster.store.device import delays
-from hammer2_cluster.store.replication import engine, soft
 from hammer2_oracle.selfcheck.claims import ledger
 from hammer2_oracle.selfcheck.verify import evidence
 from hammer2_proofs.support.options import usable_cores

@@ -21,7 +21,7 @@ from hammer2_oracle.findings.entry import EFFORT, Entry, Evidence, efforts, need
 from hammer2_oracle.findings.rendering import markdown
 from hammer2_oracle.findings.sections import findings_needed_by, links
 from hammer2_oracle.operations.counterexamples import MAX_BAD
-from hammer2_proofs.store.protocol import findings as protocol_findings
+from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_spec.original.decision.advice import GROUPS
 from hammer2_spec.transition_system import for_display
 

@@ -24,8 +24,8 @@ from unittest.mock import patch
 import click
 import pytest
 
-from hammer2_cluster.store.tree import chain
-from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.storage.tree import chain
+from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_oracle.mutation.__main__ import main
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
 from hammer2_proofs.engines.mutation.report import Options, Report
@@ -35,71 +35,71 @@ from hammer2_proofs.support.paths import ROOT
 
 CLUSTER = ROOT / "impl" / "hammer2_cluster"
 NEAREST = {
-    "device": ("cluster/store/device/test_device.py", "cluster/store/device/test_device_waiting.py"),
-    "parts": ("cluster/store/tree/test_parts.py", "cluster/store/tree/test_media_layout.py"),
+    "device": ("cluster/storage/device/test_device.py", "cluster/storage/device/test_device_waiting.py"),
+    "parts": ("cluster/storage/tree/test_parts.py", "cluster/storage/tree/test_media_layout.py"),
     "chains": ("cluster/original/test_chain_layer.py", "stateful/test_stored_beside_model.py"),
     "failures": (
         "proofs/store/stateful/test_random_runs.py",
-        "cluster/store/replication/test_tree_diff.py",
-        "cluster/store/replication/test_failures.py",
-        "cluster/store/tree/test_write_digest.py",
-        "cluster/store/tree/test_promises.py",
-        "cluster/store/replication/test_races.py",
-        "cluster/store/replication/test_replacements.py",
-        "cluster/store/replication/test_resync.py",
-        "cluster/store/replication/test_reclaim.py",
+        "cluster/replication/test_tree_diff.py",
+        "cluster/replication/test_failures.py",
+        "cluster/storage/tree/test_write_digest.py",
+        "cluster/storage/tree/test_promises.py",
+        "cluster/replication/test_races.py",
+        "cluster/replication/test_replacements.py",
+        "cluster/replication/test_resync.py",
+        "cluster/replication/test_reclaim.py",
         "cluster/store/test_service.py",
-        "cluster/store/replication/test_sessions.py",
-        "cluster/store/replication/test_retry.py",
-        "cluster/store/replication/test_stragglers.py",
+        "cluster/replication/test_sessions.py",
+        "cluster/replication/test_retry.py",
+        "cluster/replication/test_stragglers.py",
         "oracle/cli/store/test_failures.py",
-        "cluster/store/replication/test_checkpoint.py",
+        "cluster/replication/test_checkpoint.py",
     ),
     "front-end": (
         "cluster/runners/test_front_end.py",
-        "cluster/store/tree/test_lock_order.py",
+        "cluster/storage/tree/test_lock_order.py",
         "cluster/runners/test_threaded.py",
-        "cluster/store/replication/test_retry.py",
-        "cluster/store/replication/test_failures.py",
-        "cluster/store/replication/test_resync.py",
-        "cluster/store/replication/test_sessions.py",
-        "cluster/store/replication/test_checkpoint.py",
+        "cluster/replication/test_retry.py",
+        "cluster/replication/test_failures.py",
+        "cluster/replication/test_resync.py",
+        "cluster/replication/test_sessions.py",
+        "cluster/replication/test_checkpoint.py",
     ),
     "files": (
-        "cluster/store/tree/test_members.py",
-        "cluster/store/files/test_fsck.py",
+        "cluster/storage/tree/test_members.py",
+        "cluster/storage/files/test_fsck.py",
         "stateful/test_store_model.py",
         "oracle/cli/store/test_damaged_images.py",
-        "cluster/store/files/test_damage.py",
+        "cluster/storage/files/test_damage.py",
         "oracle/cli/store/test_command.py",
-        "cluster/store/files/test_crash.py",
-        "cluster/store/tree/test_interrupted_flush.py",
+        "cluster/storage/files/test_crash.py",
+        "cluster/storage/tree/test_interrupted_flush.py",
     ),
 }
 """The tests of each part, fastest first."""
 PARTS = ("block_table", "blockref", "check_codes", "freemap", "inode_data", "layout", "locks", "volume_header")
 FILES = ("directory", "file_data", "filesystem", "fsck", "local", "making", "members", "pfs")
 FAILURES = (
-    "store.replication.failure.failures",
-    "store.replication.resynchronization.resync_worker",
-    "store.replication.resynchronization.resync",
-    "store.replication.disks.tree_diff",
-    "store.replication.resynchronization.checkpoint",
-    "store.replication.resynchronization.reclaim",
-    "store.replication.resynchronization.node_steps",
-    "store.replication.resynchronization.sources",
-    "store.replication.resynchronization.tree_copy",
-    "store.replication.resynchronization.snapshot_staging",
-    "store.replication.session.sessions",
-    "store.replication.session.session_context",
-    "store.replication.session.turn_taking",
-    "store.replication.session.opening",
-    "store.replication.session.writing",
-    "store.replication.session.flushing",
-    "store.replication.session.reading",
-    "store.tree.write_digest",
-    "store.tree.promises",
-    "store.replication.failure.replacements",
+    "replication.failure.failures",
+    "replication.resynchronization.resync_worker",
+    "replication.resynchronization.resync",
+    "replication.disks.tree_diff",
+    "replication.resynchronization.checkpoint",
+    "replication.resynchronization.reclaim",
+    "replication.resynchronization.node_steps",
+    "replication.resynchronization.sources",
+    "replication.resynchronization.tree_copy",
+    "replication.resynchronization.snapshot_staging",
+    "replication.session.sessions",
+    "replication.session.session_context",
+    "replication.session.turn_taking",
+    "replication.session.opening",
+    "replication.session.writing",
+    "replication.session.flushing",
+    "replication.session.reading",
+    "storage.tree.write_digest",
+    "storage.tree.promises",
+    "replication.failure.replacements",
 )
 FRONT_END = (
     "original.as_of",
@@ -131,10 +131,10 @@ def modules() -> list[str]:
     """Return the modules of the store and the devices."""
     paths = sorted(
         [
-            *CLUSTER.glob("store/tree/*.py"),
-            *CLUSTER.glob("store/device/*.py"),
-            *CLUSTER.glob("store/files/*.py"),
-            CLUSTER / "store/local.py",
+            *CLUSTER.glob("storage/tree/*.py"),
+            *CLUSTER.glob("storage/device/*.py"),
+            *CLUSTER.glob("storage/files/*.py"),
+            CLUSTER / "replication/local.py",
         ]
     )
     return [".".join(path.relative_to(ROOT / "impl").with_suffix("").parts) for path in paths if path.stem[0] != "_"]

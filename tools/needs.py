@@ -19,12 +19,12 @@ from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search as explore
 from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.original.operations.search import Coverage, search
-from hammer2_proofs.store.protocol import findings as protocol_findings
+from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import (
     RESOLVE_REPAIRS,
 )
-from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
+from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
 
 STORED: Final = Path(__file__).parent.parent / "data" / "findings" / "needs.json"
 MEMORY: Final = 64 * 1024 * 1024

@@ -10,10 +10,10 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, TypeAlias
 
-from hammer2_proofs.store.protocol.findings import HOLDS, load
-from hammer2_spec.store.protocol import model, tree_model
-from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
-from hammer2_spec.store.protocol.state import MECHANISMS
+from hammer2_proofs.replication.protocol.findings import HOLDS, load
+from hammer2_spec.replication.protocol import model, tree_model
+from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
+from hammer2_spec.replication.protocol.state import MECHANISMS
 from hammer2_spec.transition_system import Action
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "protocol-results.md"

@@ -1,8 +1,9 @@
 """HAMMER2's cluster layer, implemented in Python under contracts. Start with ``ReferenceCluster``.
 
 ``original`` is the reference for hammer2_cluster.c of 2015, which ``ReferenceCluster`` runs in memory. The ``runners``
-let its operations go on without a slow node. ``upstream`` is the reference for its successors of 2020. ``store`` is a
-replicated file store that runs on ``original``; ``create`` makes one.
+let its operations go on without a slow node. ``replication`` adds commit, failure and resync, on the disks of
+``storage``. ``upstream`` is the reference for the C file's successors of 2020. ``store`` is a replicated file store on
+the same layers; ``create`` makes one.
 """
 
 from importlib import import_module
@@ -39,8 +40,7 @@ __all__ = [
 
 if TYPE_CHECKING:
     from hammer2_cluster.reference import ReferenceCluster
-    from hammer2_cluster.store.api.cluster import Cluster
-    from hammer2_cluster.store.api.errors import (
+    from hammer2_cluster.replication.errors import (
         ClusterError,
         DamagedError,
         DivergedError,
@@ -52,6 +52,7 @@ if TYPE_CHECKING:
         TimedOutError,
         UnknownOutcomeError,
     )
+    from hammer2_cluster.store.api.cluster import Cluster
     from hammer2_cluster.store.api.monitoring.health import Status
     from hammer2_cluster.store.api.opening import attach, create, detach, open, rescue, status  # noqa: A004 - like gzip.open
     from hammer2_cluster.store.api.soft import Conflict, SoftMember
@@ -64,7 +65,8 @@ else:
             return import_module(f"{__name__}.reference").ReferenceCluster
         if name in ("Conflict", "SoftMember"):
             return getattr(import_module(f"{__name__}.store.api.soft"), name)
-        return getattr(import_module(f"{__name__}.store.api.{'errors' if name.endswith('Error') else 'opening'}"), name)
+        module = "replication.errors" if name.endswith("Error") else "store.api.opening"
+        return getattr(import_module(f"{__name__}.{module}"), name)
 
     def __dir__() -> list[str]:
         return sorted({*globals(), *__all__})

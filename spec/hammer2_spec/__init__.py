@@ -2,7 +2,7 @@
 
 This module exports the types of the 2015 decision. ``hammer2_spec.upstream.vote`` has those of upstream HAMMER2.
 
-Start with ``original.decision.properties`` for the quorum and the focus, and with ``store.survival`` for the
+Start with ``original.decision.properties`` for the quorum and the focus, and with ``replication.survival`` for the
 replication protocol. A citation such as L408 is a line of the original, hammer2_cluster.c of 2015, and C36 is an entry
 of ``original.claims``. A ghost field exists only to state a property; no real machine stores it.
 """

@@ -10,23 +10,33 @@ MOVED = {
     "locking": "store.locking",
     "locking_model": "store.locking_model",
     "master_count": "original.decision.master_count",
-    "mounting": "store.mounting",
-    "mounting_model": "store.mounting_model",
+    "mounting": "replication.mounting",
+    "mounting_model": "replication.mounting_model",
     "notation": "original.decision.notation",
-    "participation": "store.participation",
+    "participation": "replication.participation",
     "properties": "original.decision.properties",
-    "protocol": "store.protocol",
+    "protocol": "replication.protocol",
     "resolve": "original.decision.resolve",
     "semantics": "original.semantics",
-    "snapshots": "store.snapshots",
-    "survival": "store.survival",
+    "snapshots": "replication.snapshots",
+    "store.descent": "replication.descent",
+    "store.merging": "replication.merging",
+    "store.mounting": "replication.mounting",
+    "store.mounting_model": "replication.mounting_model",
+    "store.participation": "replication.participation",
+    "store.protocol": "replication.protocol",
+    "store.recovery": "replication.recovery",
+    "store.recovery_model": "replication.recovery_model",
+    "store.snapshots": "replication.snapshots",
+    "store.survival": "replication.survival",
+    "survival": "replication.survival",
     "sync": "upstream.sync",
     "vote": "upstream.vote",
 }
 """The present name of each released module or package."""
 
 RENAMED = {
-    "store.protocol.ranks": {
+    "replication.protocol.ranks": {
         "MOST_SPREAD": "MAX_SPREAD",
     },
 }

@@ -27,16 +27,16 @@ from hammer2_proofs.original.decision import (
 from hammer2_proofs.original.decision.induction import specification as induction_specification
 from hammer2_proofs.original.decision.mutation import LEAST_ASKED, LEAST_MUTANTS, SAMPLE
 from hammer2_proofs.proving import FAMILIES
-from hammer2_proofs.store.protocol import induction as protocol_induction
-from hammer2_proofs.store.protocol import verification
-from hammer2_proofs.store.protocol.models import build
-from hammer2_proofs.store.protocol.mutation import EXPLORATIONS, TREES
+from hammer2_proofs.replication.protocol import induction as protocol_induction
+from hammer2_proofs.replication.protocol import verification
+from hammer2_proofs.replication.protocol.models import build
+from hammer2_proofs.replication.protocol.mutation import EXPLORATIONS, TREES
 from hammer2_proofs.store.schedules.scenarios import COMPLETE, STANDARD
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
 from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.store.protocol.inductive import CONSEQUENCES, INDUCTIVE
-from hammer2_spec.store.protocol.model import (
+from hammer2_spec.replication.protocol.inductive import CONSEQUENCES, INDUCTIVE
+from hammer2_spec.replication.protocol.model import (
     ACTIONS,
     BEGIN_AGAIN,
     ELECT_FREELY,

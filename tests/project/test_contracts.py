@@ -78,10 +78,12 @@ def test_most_synchronous_functions_with_contracts_are_confirmed() -> None:
     }
     of_whole_trees = {"upstream.sync.thread.insert", "upstream.sync.thread.replace"}  # their paths have no bound
     # These need threads.
-    of_the_client = {name for name in others if name.startswith(("store.api.", "store.device.queued."))}
+    of_the_client = {name for name in others if name.startswith(("store.api.", "storage.device.queued."))}
     assert len(others - coroutines - of_whole_trees - of_the_client) < len(listed().keys() - others) / 2
-    assert {name for name in others - coroutines if name.startswith(("original.", "store.tree.", "store.files."))} == {
-        "store.files.voted.source_of",  # its collections have no bound
+    assert {
+        name for name in others - coroutines if name.startswith(("original.", "storage.tree.", "storage.files."))
+    } == {
+        "storage.files.voted.source_of",  # its collections have no bound
         "original.accessors.setmethod_check",
         "original.data.load_async",
         "original.checked.decide",  # z3 proves it
@@ -126,7 +128,7 @@ def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[
 
 @pytest.mark.long
 def test_the_store_satisfies_the_slow_contracts() -> None:
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:xdist", "tests/cluster/store/tree/test_parts.py"]
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:xdist", "tests/cluster/storage/tree/test_parts.py"]
     environment = os.environ | {"ICONTRACT_SLOW": "1"}
     done = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout

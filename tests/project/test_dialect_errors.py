@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.paths import ROOT
 
-EXPLORE = "store/protocol/invariants.py", "the_focus_is_valid", "hammer2_oracle explore protocol"
+EXPLORE = "replication/protocol/invariants.py", "the_focus_is_valid", "hammer2_oracle explore protocol"
 RESOLVE = "original/decision/properties.py", "the_past_plays_no_part"
 
 

@@ -13,10 +13,10 @@ from hammer2_oracle.findings.entry import needs as stored_needs
 from hammer2_oracle.findings.protocol import closes
 from hammer2_oracle.findings.sections import findings_needed_by
 from hammer2_proofs.original.operations.judge import CONTRACTS, Violation
-from hammer2_proofs.store.protocol import findings as protocol_findings
+from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.literal_findings import LITERAL_FINDINGS
-from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
+from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
 from tests.support.paths import ROOT
 
 

@@ -4,7 +4,7 @@ from importlib import import_module
 
 import pytest
 
-from hammer2_cluster.store.replication.state import numbering
+from hammer2_cluster.replication.state import numbering
 from hammer2_proofs.store.schedules.injected_bugs import PLANTS
 from hammer2_proofs.store.schedules.search import search
 

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.store.network.node import ServedNode
 from tests.released.test_node_protocol_1 import shapes
 from tests.support.network_kit import serving

@@ -3,7 +3,7 @@
 import pytest
 
 from hammer2_spec._released_names import RELEASED_NAMES
-from hammer2_spec.store.protocol import goals, inductive, invariants, tree, witnesses
+from hammer2_spec.replication.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.transition_system import for_display, stable_name
 
 

@@ -17,19 +17,19 @@ from hypothesis.stateful import (
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref, ClusterItem
-from hammer2_cluster.store.device.faults import FaultyDevice
-from hammer2_cluster.store.files import directory as directory_module
-from hammer2_cluster.store.files.directory import ExistsError, FilesystemError, NoSpaceError, NotFoundError
-from hammer2_cluster.store.tree import chains as stored_chains
-from hammer2_cluster.store.tree import flush as flush_module
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.deletion import delete
-from hammer2_cluster.store.tree.flush import flush, sync
-from hammer2_cluster.store.tree.insertion import NO_SPACE, create, rename
-from hammer2_cluster.store.tree.lookup import lookup, next_entry, stored
-from hammer2_cluster.store.tree.making import format_volume, open_volume
-from hammer2_cluster.store.tree.modification import modify, setflush
+from hammer2_cluster.storage.device.faults import FaultyDevice
+from hammer2_cluster.storage.files import directory as directory_module
+from hammer2_cluster.storage.files.directory import ExistsError, FilesystemError, NoSpaceError, NotFoundError
+from hammer2_cluster.storage.tree import chains as stored_chains
+from hammer2_cluster.storage.tree import flush as flush_module
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.deletion import delete
+from hammer2_cluster.storage.tree.flush import flush, sync
+from hammer2_cluster.storage.tree.insertion import NO_SPACE, create, rename
+from hammer2_cluster.storage.tree.lookup import lookup, next_entry, stored
+from hammer2_cluster.storage.tree.making import format_volume, open_volume
+from hammer2_cluster.storage.tree.modification import modify, setflush
 from hammer2_spec.original.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, ChainFlag, Delete, Lookup, PfsType, Resolve
 from tests.support.store_kit import content_of, make, memory, problems, put, read, reopen, tree_of

@@ -12,13 +12,13 @@ A_MASTER_AHEAD_IS_BELIEVED = Edit(
     "hammer2_cluster.original.resolve:choose", "slot.tid == agreed.tid", "slot.tid >= agreed.tid"
 )
 NO_ROOM_FOR_A_RENAME = Edit(
-    "hammer2_cluster.store.tree.insertion:create",
+    "hammer2_cluster.storage.tree.insertion:create",
     "size if child is None else 0",
     "size if child is None else volume.header.size",
 )
 A_REFUSED_RENAME_FAILS_NO_NODE = (
     Edit(
-        "hammer2_cluster.store.tree.insertion:rename",
+        "hammer2_cluster.storage.tree.insertion:rename",
         "chain.volume.fail(FullError(f'{chain.name} cannot be attached'))",
         "chain.volume.refused = None",
     ),

@@ -6,25 +6,25 @@ from typing import Any
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.replication.assembly import Assembly, Mounted
+from hammer2_cluster.replication.disks.tree_diff import elements_at
+from hammer2_cluster.replication.failure.failures import Point
+from hammer2_cluster.replication.local import LABEL
+from hammer2_cluster.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
+from hammer2_cluster.replication.resynchronization.resync_worker import SynchronizationThread
+from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT
 from hammer2_cluster.runners.simulated import Simulation
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.faults import FaultyDevice
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.pfs import assemble, find_root
-from hammer2_cluster.store.local import LABEL
-from hammer2_cluster.store.replication.assembly import Assembly, Mounted
-from hammer2_cluster.store.replication.disks.tree_diff import elements_at
-from hammer2_cluster.store.replication.failure.failures import Point
-from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
-from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_cluster.store.tree.making import format_volume
-from hammer2_cluster.store.tree.references import unaccounted
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.faults import FaultyDevice
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.pfs import assemble, find_root
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.making import format_volume
+from hammer2_cluster.storage.tree.references import unaccounted
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import BrefType
 from tests.support.sim_kit import devices_with, open_on, read_all

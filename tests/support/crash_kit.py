@@ -6,9 +6,7 @@ from collections.abc import Sequence
 from hypothesis import settings
 
 from hammer2_cluster import Cluster
-from hammer2_cluster.store.api.client.connection import Connection
-from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.crash import (
+from hammer2_cluster.storage.device.crash import (
     JournalingDevice,
     Sync,
     Write,
@@ -17,7 +15,9 @@ from hammer2_cluster.store.device.crash import (
     random_losses,
     whole,
 )
-from hammer2_cluster.store.device.memory import MemoryDevice
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_cluster.store.api.storage.media import Devices
 from tests.support.store_kit import SIZE, Files, content_of, problems, reopen
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000

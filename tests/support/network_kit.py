@@ -5,18 +5,18 @@ from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager
 from random import Random
 
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.device.queued import QueuedDevice
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.media import Devices, Opened
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.device.queued import QueuedDevice
 from hammer2_cluster.store.network import sockets
 from hammer2_cluster.store.network.address import Address, load_keys
 from hammer2_cluster.store.network.node import ServedNode
 from hammer2_cluster.store.network.remote import RemoteNode
 from hammer2_cluster.store.network.simulated import SimulatedLink
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.volume_header import generations
 from tests.support.clock_kit import CLOCK
 
 LOOPBACK = Address("127.0.0.1", 0)

@@ -8,12 +8,12 @@ from typing import Any, NamedTuple
 
 from hammer2_cluster.core.errors import NotFoundError, UnavailableError
 from hammer2_cluster.core.retry import FAIL, WAIT
+from hammer2_cluster.replication.session.sessions import LOST, Unwritten
 from hammer2_cluster.runners.simulated import Event, Pick, Stuck, first
-from hammer2_cluster.store.device.faults import Fault, Kind
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication.session.sessions import LOST, Unwritten
-from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.storage.device.faults import Fault, Kind
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.tree.chains import dirhash
 from tests.support.cluster_kit import GRACE, Cluster, equal_nodes
 from tests.support.sim_kit import read_all
 from tests.support.store_kit import make, memory

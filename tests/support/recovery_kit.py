@@ -5,11 +5,11 @@ import random
 from fastcrc import crc32
 
 import hammer2_cluster as h2
+from hammer2_cluster.storage.files.kept import RescueView
+from hammer2_cluster.storage.tree.layout import RECEIPT_OFFSET
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.files.kept import RescueView
-from hammer2_cluster.store.tree.layout import RECEIPT_OFFSET
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_proofs.store.conditions.blocks import block_of, damage
 from hammer2_proofs.store.conditions.states import Fault
 from hammer2_proofs.store.stateful.simulator.images import Image

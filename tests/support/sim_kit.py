@@ -7,21 +7,21 @@ from typing import Any
 
 from hammer2_cluster.original import life_cycle
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.replication.local import LABEL
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT, Node
 from hammer2_cluster.runners.simulated import Event, Pick, Simulation
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.faults import FaultyDevice
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.pfs import assemble, find_root, root_chain
-from hammer2_cluster.store.local import LABEL
-from hammer2_cluster.store.tree import lock_order
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import StoredChains, at_once
-from hammer2_cluster.store.tree.making import open_volume
-from hammer2_cluster.store.tree.references import unaccounted
-from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.faults import FaultyDevice
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.files.pfs import assemble, find_root, root_chain
+from hammer2_cluster.storage.tree import lock_order
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import StoredChains, at_once
+from hammer2_cluster.storage.tree.making import open_volume
+from hammer2_cluster.storage.tree.references import unaccounted
+from hammer2_cluster.storage.tree.volume_header import confirmed_tid, generations
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_kit import make, memory, put

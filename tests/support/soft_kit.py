@@ -4,11 +4,11 @@ from contextlib import contextmanager
 from random import Random
 
 from hammer2_cluster.core import host
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.replication.outbox.batches import SoftView
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import peek
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.outbox.batches import SoftView
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_kit import Ids
 

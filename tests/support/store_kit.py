@@ -5,17 +5,17 @@ import random
 from collections.abc import Sequence
 
 from hammer2_cluster.original.objects import ClusterItem
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.fsck import Problem, problems_of
-from hammer2_cluster.store.local import LABEL, Store
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import at_once, own
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.tree.lookup import lookup, next_entry, stored
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
+from hammer2_cluster.replication.local import LABEL, Store
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.files.fsck import Problem, problems_of
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import at_once, own
+from hammer2_cluster.storage.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.storage.tree.lookup import lookup, next_entry, stored
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import confirmed_tid, generations
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, PfsType, Resolve
 

@@ -9,9 +9,9 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 
 from hammer2_cluster.core.retry import RetryPolicy
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.replication.engine import Engine
+from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.store.service import Service
 from tests.support.store_command_kit import run as run_command
 

@@ -15,7 +15,7 @@ from hammer2_cluster.reference.read_only import ReadOnlyLock
 from hammer2_cluster.reference.soft import SoftLock
 from hammer2_cluster.reference.status import Decision, Node, NodeState
 from hammer2_cluster.reference.transaction import LockState, RestartedError, WouldBlockError
-from hammer2_cluster.store.api.errors import (
+from hammer2_cluster.replication.errors import (
     ClusterError,
     ExistsError,
     NoQuorumError,
@@ -24,7 +24,7 @@ from hammer2_cluster.store.api.errors import (
     StoreError,
     UnknownOutcomeError,
 )
-from hammer2_cluster.store.replication.outbox.marks import Conflict
+from hammer2_cluster.replication.outbox.marks import Conflict
 
 __all__ = [
     "FILE_NAME",

@@ -12,9 +12,9 @@ from hammer2_cluster.reference.contents import MAX_DATA_BYTES
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.operations import OPERATIONS, narrowed
-from hammer2_cluster.store.tree.inode_data import NAME_MAX, is_direct
-from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS
-from hammer2_cluster.store.tree.layout import MAX_RADIX, MIN_RADIX
+from hammer2_cluster.storage.tree.inode_data import NAME_MAX, is_direct
+from hammer2_cluster.storage.tree.insertion import KEY_SPACE_BITS
+from hammer2_cluster.storage.tree.layout import MAX_RADIX, MIN_RADIX
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Lookup, Resolve
 
 

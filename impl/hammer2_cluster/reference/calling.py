@@ -14,8 +14,8 @@ from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import flushed_table_of
 from hammer2_cluster.reference.targets import check_key_is_free, is_in_a_wrong_slot
 from hammer2_cluster.reference.transaction import Transaction, WouldBlockError
-from hammer2_cluster.store.tree.deletion import destroy
-from hammer2_cluster.store.tree.inode_data import is_direct
+from hammer2_cluster.storage.tree.deletion import destroy
+from hammer2_cluster.storage.tree.inode_data import is_direct
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Resolve
 

@@ -24,11 +24,11 @@ from hammer2_cluster.reference.soft import SoftLock, SteppedMember, end_lock
 from hammer2_cluster.reference.status import Decision, Node, NodeState, decision_of, describe
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, RestartedError, Target, Transaction, WouldBlockError
-from hammer2_cluster.store.replication.outbox.marks import Conflict
-from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
-from hammer2_cluster.store.tree.references import unaccounted
+from hammer2_cluster.replication.outbox.marks import Conflict
+from hammer2_cluster.replication.resynchronization.resync import is_out_of_sync
+from hammer2_cluster.storage.tree.references import unaccounted
 from hammer2_spec.original.semantics import Semantics, semantics_of
-from hammer2_spec.store.protocol.state import majority, syncing
+from hammer2_spec.replication.protocol.state import majority, syncing
 from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
 MAX_CLIENTS: Final = 4

@@ -11,22 +11,22 @@ from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.reference.disk import Disk, Image
-from hammer2_cluster.store.files.catalog import MARKS
-from hammer2_cluster.store.files.filesystem import mount
-from hammer2_cluster.store.files.fsck import Kind, problems_of
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.replicas import Block, Copies, Replicas
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.outbox.batches import SoftView
-from hammer2_cluster.store.replication.outbox.marks import is_mark
-from hammer2_cluster.store.replication.outbox.member import flushed_volume, record_types
-from hammer2_cluster.store.tree.blockref import Entry
-from hammer2_cluster.store.tree.chain import table_in
-from hammer2_cluster.store.tree.chains import UUID_BYTES, dirhash
-from hammer2_cluster.store.tree.check_codes import matches
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.tree.volume import entries_in
-from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.replication.outbox.batches import SoftView
+from hammer2_cluster.replication.outbox.marks import is_mark
+from hammer2_cluster.replication.outbox.member import flushed_volume, record_types
+from hammer2_cluster.storage.files.catalog import MARKS
+from hammer2_cluster.storage.files.filesystem import mount
+from hammer2_cluster.storage.files.fsck import Kind, problems_of
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.files.replicas import Block, Copies, Replicas
+from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.chain import table_in
+from hammer2_cluster.storage.tree.chains import UUID_BYTES, dirhash
+from hammer2_cluster.storage.tree.check_codes import matches
+from hammer2_cluster.storage.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.storage.tree.volume import entries_in
+from hammer2_cluster.storage.tree.volume_header import confirmed_tid, generations
 from hammer2_spec.original.effects.modifying import PFS_FSID, PFS_TYPE
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, MAXCLUSTER, BrefType, PfsType

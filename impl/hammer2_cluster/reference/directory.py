@@ -11,9 +11,9 @@ from hammer2_cluster.reference.arguments import check_data, check_entry_name
 from hammer2_cluster.reference.contents import data_in
 from hammer2_cluster.reference.filesystem import name_of, ranges_of
 from hammer2_cluster.reference.lock import Lock
-from hammer2_cluster.store.files.directory import lock_again, must_have_answered, shown, trusted
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.storage.files.directory import lock_again, must_have_answered, shown, trusted
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_spec.vocabulary import KEY_MAX
 
 

@@ -6,10 +6,16 @@ from enum import StrEnum
 from random import Random
 from typing import Final
 
-from hammer2_cluster.store.device.crash import Write, apply, random_losses
-from hammer2_cluster.store.device.device import DisconnectedError, check_block
-from hammer2_cluster.store.tree.layout import HEADER_COUNT, MIN_VOLUME_BYTES, PROMISE_OFFSET, UNIT_BYTES, header_offset
-from hammer2_cluster.store.tree.volume_header import SECOND_COPIES
+from hammer2_cluster.storage.device.crash import Write, apply, random_losses
+from hammer2_cluster.storage.device.device import DisconnectedError, check_block
+from hammer2_cluster.storage.tree.layout import (
+    HEADER_COUNT,
+    MIN_VOLUME_BYTES,
+    PROMISE_OFFSET,
+    UNIT_BYTES,
+    header_offset,
+)
+from hammer2_cluster.storage.tree.volume_header import SECOND_COPIES
 
 _ZEROS: Final = bytes(UNIT_BYTES)
 _HEADERS: Final = frozenset(header_offset(slot) for slot in range(HEADER_COUNT))

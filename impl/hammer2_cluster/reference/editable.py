@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.original.objects import Blockref, Chain
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.tree.insertion import KEY_SPACE_BITS
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.storage.tree.insertion import KEY_SPACE_BITS
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, KEY_MAX, BrefType, ChainFlag, OpFlag
 
 _BYTE_MAX: Final = 255

@@ -9,8 +9,8 @@ from hammer2_cluster.reference.calling import discard_replaced_tables
 from hammer2_cluster.reference.contents import FILE_NAME, data_in
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.lock import Lock
-from hammer2_cluster.store.files.directory import edit_inode
-from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData
+from hammer2_cluster.storage.files.directory import edit_inode
+from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_spec.vocabulary import OpFlag
 
 

@@ -10,10 +10,10 @@ from hammer2_cluster.original.lookups import lookup
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.reference.contents import listed_name
-from hammer2_cluster.store.files.directory import find, trusted
-from hammer2_cluster.store.replication.assembly import Served
-from hammer2_cluster.store.replication.outbox.marks import is_mark
-from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.replication.assembly import Served
+from hammer2_cluster.replication.outbox.marks import is_mark
+from hammer2_cluster.storage.files.directory import find, trusted
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, BrefType, Lookup
 
 _KEY_AS_NAME: Final = re.compile(rb"0x[0-9a-f]{1,16}")

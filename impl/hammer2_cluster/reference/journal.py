@@ -14,11 +14,11 @@ from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.reference.contents import Element
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.peeking import content_of, element_keys
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import own
-from hammer2_cluster.store.tree.inode_data import is_direct
-from hammer2_cluster.store.tree.modification import setflush
-from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED, Journal
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import own
+from hammer2_cluster.storage.tree.inode_data import is_direct
+from hammer2_cluster.storage.tree.modification import setflush
+from hammer2_cluster.storage.tree.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
 

@@ -19,7 +19,7 @@ from hammer2_cluster.reference.operations import WRITING
 from hammer2_cluster.reference.status import Decision, decision_of
 from hammer2_cluster.reference.targets import check_target
 from hammer2_cluster.reference.transaction import LockState, Target, Transaction
-from hammer2_cluster.store.api.errors import ClusterError
+from hammer2_cluster.replication.errors import ClusterError
 from hammer2_spec.original.semantics import REPAIRED_2
 
 

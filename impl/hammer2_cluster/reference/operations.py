@@ -28,7 +28,7 @@ from hammer2_cluster.original.modifying import modify, modify_ip, modsync, resiz
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_cluster.original.topology import create, delete, rename
-from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, ChainFlag, Delete, Insert, Lookup, Modify, Resolve
 
 __all__ = [

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 
 from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.reference.disk import Disk
-from hammer2_cluster.store.tree.blockref import Entry, offset_of, size_of
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.inode_data import is_direct
-from hammer2_cluster.store.tree.volume import entries_in
+from hammer2_cluster.storage.tree.blockref import Entry, offset_of, size_of
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.inode_data import is_direct
+from hammer2_cluster.storage.tree.volume import entries_in
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag
 
 

@@ -14,15 +14,15 @@ from hammer2_cluster.reference.contents import FILE_NAME
 from hammer2_cluster.reference.status import Decision, decision_of
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, Transaction
-from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, UnknownOutcomeError
-from hammer2_cluster.store.replication.outbox.batches import SoftView
-from hammer2_cluster.store.replication.outbox.digests import Digest
-from hammer2_cluster.store.replication.outbox.marks import Conflict
-from hammer2_cluster.store.replication.outbox.member import Merge, Mount, Purpose, flushed_volume, mount_directly
-from hammer2_cluster.store.replication.outbox.writing import NewFile
-from hammer2_cluster.store.replication.session.sessions import Unwritten
-from hammer2_cluster.store.replication.soft import EngineMember
-from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.replication.errors import ClusterError, NoQuorumError, UnknownOutcomeError
+from hammer2_cluster.replication.outbox.batches import SoftView
+from hammer2_cluster.replication.outbox.digests import Digest
+from hammer2_cluster.replication.outbox.marks import Conflict
+from hammer2_cluster.replication.outbox.member import Merge, Mount, Purpose, flushed_volume, mount_directly
+from hammer2_cluster.replication.outbox.writing import NewFile
+from hammer2_cluster.replication.session.sessions import Unwritten
+from hammer2_cluster.replication.soft import EngineMember
+from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import ClusterFlag
 

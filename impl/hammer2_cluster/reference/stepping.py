@@ -23,25 +23,25 @@ from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.filesystem import ListedFilesystem
 from hammer2_cluster.reference.journal import ContentJournal
 from hammer2_cluster.reference.status import ShownCluster
+from hammer2_cluster.replication.assembly import Served
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.failure.failures import Cause
+from hammer2_cluster.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
+from hammer2_cluster.replication.resynchronization.snapshot_copy import SnapshotCopy
+from hammer2_cluster.replication.resynchronization.sources import Sources
+from hammer2_cluster.replication.resynchronization.tree_copy import Progress
+from hammer2_cluster.replication.state.actions import Action
+from hammer2_cluster.replication.state.numbering import zero_sequence
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.simulated import Stuck
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.replicas import Copies
-from hammer2_cluster.store.replication.assembly import Served
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.failures import Cause
-from hammer2_cluster.store.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
-from hammer2_cluster.store.replication.resynchronization.snapshot_copy import SnapshotCopy
-from hammer2_cluster.store.replication.resynchronization.sources import Sources
-from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
-from hammer2_cluster.store.replication.state.actions import Action
-from hammer2_cluster.store.replication.state.numbering import zero_sequence
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import UUID_BYTES
-from hammer2_cluster.store.tree.content import Content
-from hammer2_cluster.store.tree.write_digest import SPOILED, Journal
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.files.replicas import Copies
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import UUID_BYTES
+from hammer2_cluster.storage.tree.content import Content
+from hammer2_cluster.storage.tree.write_digest import SPOILED, Journal
 from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.store.protocol.state import majority
+from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.vocabulary import PfsType
 
 MAX_ROUNDS: Final = 10_000

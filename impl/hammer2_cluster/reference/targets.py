@@ -8,13 +8,13 @@ from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import content_of, flushed_table_of, has_elements
 from hammer2_cluster.reference.stepping import SteppedEngine
-from hammer2_cluster.store.files.catalog import MARKS
-from hammer2_cluster.store.replication.resynchronization.own_keys import own_keys
-from hammer2_cluster.store.tree.blockref import last_key
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import own
-from hammer2_cluster.store.tree.inode_data import REGULAR_FILE, InodeData, is_direct
-from hammer2_cluster.store.tree.insertion import Range, live_ranges
+from hammer2_cluster.replication.resynchronization.own_keys import own_keys
+from hammer2_cluster.storage.files.catalog import MARKS
+from hammer2_cluster.storage.tree.blockref import last_key
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import own
+from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, InodeData, is_direct
+from hammer2_cluster.storage.tree.insertion import Range, live_ranges
 from hammer2_spec.vocabulary import KEY_MAX, SET_COUNT, BrefType, ChainFlag
 
 

@@ -21,11 +21,11 @@ from hammer2_cluster.reference.contents import FILE_NAME
 from hammer2_cluster.reference.edits import Edits
 from hammer2_cluster.reference.filesystem import name_of, ranges_of
 from hammer2_cluster.reference.stepping import SteppedEngine
-from hammer2_cluster.store.api.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
-from hammer2_cluster.store.device.device import FullError
-from hammer2_cluster.store.files.directory import lock_again, must_have_answered, shown, trusted
-from hammer2_cluster.store.replication.session.sessions import LOST, Unwritten
-from hammer2_spec.store.protocol.state import majority
+from hammer2_cluster.replication.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.replication.session.sessions import LOST, Unwritten
+from hammer2_cluster.storage.device.device import FullError
+from hammer2_cluster.storage.files.directory import lock_again, must_have_answered, shown, trusted
+from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.vocabulary import Lookup
 
 Result = TypeVar("Result")

@@ -1,1 +1,1 @@
-"""A replicated file store that runs on the reference in ``original``. Start with ``api``."""
+"""A replicated file store on top of ``replication``: its API, its network and its service. Start with ``api``."""

@@ -7,18 +7,18 @@ from typing import Final
 
 from hammer2_cluster.core.errors import FilesystemError, QuorumLostError
 from hammer2_cluster.core.retry import Cancelled, RetryPolicy
+from hammer2_cluster.replication.assembly import Client, Served
+from hammer2_cluster.replication.engine import GRACE_TICKS, Engine, Result
+from hammer2_cluster.replication.resynchronization.resync import sessions_by_epoch
+from hammer2_cluster.replication.soft import SoftMember
 from hammer2_cluster.runners.node import Node
 from hammer2_cluster.runners.threaded import TICK_SECONDS, Threads
-from hammer2_cluster.store.device.delays import DelayedDevice
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice
-from hammer2_cluster.store.device.queued import QueuedDevice
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.replication.assembly import Client, Served
-from hammer2_cluster.store.replication.engine import GRACE_TICKS, Engine, Result
-from hammer2_cluster.store.replication.resynchronization.resync import sessions_by_epoch
-from hammer2_cluster.store.replication.soft import SoftMember
-from hammer2_spec.store.protocol.resynchronization import target_tid
+from hammer2_cluster.storage.device.delays import DelayedDevice
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice
+from hammer2_cluster.storage.device.queued import QueuedDevice
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_spec.replication.protocol.resynchronization import target_tid
 
 __all__ = ["GRACE_TICKS", "Client", "Result", "Served", "Service"]
 

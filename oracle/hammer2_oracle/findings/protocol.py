@@ -17,14 +17,14 @@ from hammer2_cluster.core.program import program, python
 from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section, Shared
 from hammer2_oracle.findings.sections import affected_properties, findings_needed_by, introduction, links, reproduction
 from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.store.protocol import findings as protocol_findings
-from hammer2_proofs.store.protocol.findings import HOLDS, ORIGINAL_DEPTH
-from hammer2_proofs.store.protocol.models import MECHANISMS_OF
+from hammer2_proofs.replication.protocol import findings as protocol_findings
+from hammer2_proofs.replication.protocol.findings import HOLDS, ORIGINAL_DEPTH
+from hammer2_proofs.replication.protocol.models import MECHANISMS_OF
 from hammer2_spec.original.findings import Finding
 from hammer2_spec.original.literal_findings import LITERAL_FINDINGS, NUMBERED, LiteralFinding
-from hammer2_spec.store.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
-from hammer2_spec.store.protocol.model import DESCRIPTIONS
-from hammer2_spec.store.protocol.tree_model import DESCRIPTIONS as TREE_WHY
+from hammer2_spec.replication.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
+from hammer2_spec.replication.protocol.model import DESCRIPTIONS
+from hammer2_spec.replication.protocol.tree_model import DESCRIPTIONS as TREE_WHY
 from hammer2_spec.transition_system import Model, for_display, stable_name
 
 COLUMN: Final = 25
@@ -277,7 +277,7 @@ def _entries() -> list[Entry]:
 
 
 def _staleness() -> str:
-    again = f"{python()} -m hammer2_proofs.store.protocol.ablations --write"
+    again = f"{python()} -m hammer2_proofs.replication.protocol.ablations --write"
     warning = f"{protocol_findings.STORED.name} is out of date. Regenerate it with: {again}"
     return "" if protocol_findings.is_current() else warning
 

@@ -20,7 +20,7 @@ class Target(NamedTuple):
 CONTRACTS: Final = "hammer2_oracle.mutation.contracts"
 OPERATIONS: Final = "hammer2_oracle.mutation.operations"
 PORT: Final = "hammer2_oracle.mutation.port"
-PROTOCOL: Final = "hammer2_proofs.store.protocol.mutation"
+PROTOCOL: Final = "hammer2_proofs.replication.protocol.mutation"
 VOTE: Final = "hammer2_proofs.upstream.vote.mutation"
 VOTES: Final = "hammer2_proofs.original.votes.mutation"
 STORE: Final = "mutate_store"

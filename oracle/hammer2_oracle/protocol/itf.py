@@ -26,7 +26,7 @@ from hammer2_oracle.protocol.record import (
     Value,
     require_whole,
 )
-from hammer2_spec.store.protocol.state import ALTERNATIVES, MECHANISMS, SEQUENCES, UNLIMITED, Phase, Setup, State
+from hammer2_spec.replication.protocol.state import ALTERNATIVES, MECHANISMS, SEQUENCES, UNLIMITED, Phase, Setup, State
 
 ACTION: Final = "action"
 TITLE: Final = re.compile(r"([A-Za-z]+)(?:\(([0-9]{1,9}(?:, [0-9]{1,9})*)\))?")

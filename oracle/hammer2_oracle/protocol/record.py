@@ -10,8 +10,8 @@ import msgspec
 from msgspec import Meta, Struct, ValidationError
 
 from hammer2_oracle.protocol.notation import Field, field_of
-from hammer2_spec.store.protocol.model import protocol
-from hammer2_spec.store.protocol.state import MECHANISMS, UNLIMITED, Setup, State
+from hammer2_spec.replication.protocol.model import protocol
+from hammer2_spec.replication.protocol.state import MECHANISMS, UNLIMITED, Setup, State
 from hammer2_spec.transition_system import Model
 
 MOST: Final = 64

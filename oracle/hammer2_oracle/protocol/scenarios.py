@@ -22,7 +22,7 @@ from hammer2_oracle.protocol.stories import STORIES
 from hammer2_oracle.protocol.walks import event, walk
 from hammer2_oracle.records.branch_coverage import Branch
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.store.protocol.state import State
+from hammer2_spec.replication.protocol.state import State
 
 CLUSTERS: Final[dict[str, Cluster]] = {
     "one client": Cluster(masters=3, writes=8),

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from hammer2_oracle.protocol.following import Index, Rules
 from hammer2_oracle.protocol.record import Event
-from hammer2_spec.store.protocol.state import State
+from hammer2_spec.replication.protocol.state import State
 
 FAULTS: Final = 6
 """About one step in this many is a fault."""

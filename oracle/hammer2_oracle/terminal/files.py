@@ -18,7 +18,7 @@ from tempfile import TemporaryFile
 from typing import IO, Final
 
 from hammer2_cluster.core.streams import write_all
-from hammer2_cluster.store.device.file import copy_access, sync_directory, sync_file
+from hammer2_cluster.storage.device.file import copy_access, sync_directory, sync_file
 
 _DESCRIPTOR: Final = re.compile(r"(?:/dev|/proc/(?P<process>[0-9]+)(?:/task/[0-9]+)?)/fd/(?P<number>[0-9]{1,9})")
 MARKUP_START: Final = b"<"

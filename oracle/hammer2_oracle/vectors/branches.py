@@ -19,7 +19,7 @@ from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.records.branch_coverage import HOOK, Conditions
 from hammer2_proofs.original.operations.mutation import code_of, coverage_of, ways_through
 from hammer2_proofs.original.operations.probes import Place, Way
-from hammer2_proofs.store.protocol.folding import called, folded
+from hammer2_proofs.replication.protocol.folding import called, folded
 from hammer2_proofs.support.rebinding import rebound
 from hammer2_spec.original.semantics import REPAIRED, Semantics
 

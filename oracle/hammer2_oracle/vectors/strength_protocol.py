@@ -16,10 +16,10 @@ from hammer2_oracle.protocol.record import ProtocolTrace
 from hammer2_oracle.vectors.strength import TimeLimitExceeded, limited, score
 from hammer2_proofs.engines.mutation.mutants import Mutant, load
 from hammer2_proofs.engines.mutation.score import MutationScore
-from hammer2_proofs.store.protocol.equivalents import MODULES
-from hammer2_proofs.store.protocol.mutation import mutants_of
+from hammer2_proofs.replication.protocol.equivalents import MODULES
+from hammer2_proofs.replication.protocol.mutation import mutants_of
 from hammer2_proofs.support.rebinding import Name
-from hammer2_spec.store.protocol.state import State
+from hammer2_spec.replication.protocol.state import State
 from hammer2_spec.transition_system import stable_name
 
 CPU_SECONDS: Final = 10.0

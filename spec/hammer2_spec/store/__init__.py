@@ -1,1 +1,1 @@
-"""The specification of the store: the replication protocol, and the rules for locks, mounts and snapshots."""
+"""The specification of the file store alone: the locks with which several processes share its nodes."""

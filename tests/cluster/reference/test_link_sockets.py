@@ -17,8 +17,8 @@ from hammer2_cluster.reference.links.chains import LinkedChains
 from hammer2_cluster.reference.links.ends import ClientEnd
 from hammer2_cluster.reference.links.messages import MAX_MESSAGE_BYTES
 from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.store.tree.chains import StoredChains, no_uuids
-from hammer2_cluster.store.tree.layout import MAX_RADIX
+from hammer2_cluster.storage.tree.chains import StoredChains, no_uuids
+from hammer2_cluster.storage.tree.layout import MAX_RADIX
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 from tests.cluster.reference import link_node

@@ -14,7 +14,7 @@ from hammer2_cluster.reference.links import messages
 from hammer2_cluster.reference.links.ends import NodeEnd
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.links.messages import MAX_MESSAGE_BYTES, Call, Forget, Update, decoded, encoded
-from hammer2_cluster.store.tree.inode_data import TABLE_AT
+from hammer2_cluster.storage.tree.inode_data import TABLE_AT
 from hammer2_spec.vocabulary import ChainFlag
 
 

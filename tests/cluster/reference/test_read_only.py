@@ -16,7 +16,7 @@ from hammer2_cluster.reference import (
 )
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.inspection import engine_of
-from hammer2_cluster.store.tree.inode_data import TABLE_AT
+from hammer2_cluster.storage.tree.inode_data import TABLE_AT
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_spec.vocabulary import ChainFlag
 

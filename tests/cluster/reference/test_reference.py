@@ -229,9 +229,7 @@ def test_a_slave_that_missed_a_whole_session_is_not_in_sync():
 
 
 def test_a_lone_master_is_not_taken_out_for_a_repair_from_a_slave_that_lags(monkeypatch):
-    monkeypatch.setattr(
-        "hammer2_cluster.store.replication.failure.failures.Failures.forget_read_errors", lambda *_: None
-    )
+    monkeypatch.setattr("hammer2_cluster.replication.failure.failures.Failures.forget_read_errors", lambda *_: None)
     with ReferenceCluster(masters=1, slaves=1) as cluster:
         for _ in range(2):
             cluster.fail(0, during="read")

@@ -24,7 +24,7 @@ from hammer2_proofs.original.interleavings.cluster.trees.uneven import uneven_ca
 from tests.support.reference_kit import assert_healthy, bring_back
 
 pytestmark = pytest.mark.slow
-CHAINS = "hammer2_cluster.store.tree.chains:StoredChains"
+CHAINS = "hammer2_cluster.storage.tree.chains:StoredChains"
 
 
 def on_node_0(statement):

@@ -11,7 +11,7 @@ from icontract import ViolationError
 from hammer2_cluster.reference import ReferenceCluster
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.runners.node import QUEUE_LIMIT
-from hammer2_cluster.store.tree.inode_data import OP_FLAGS_AT, REGULAR_FILE
+from hammer2_cluster.storage.tree.inode_data import OP_FLAGS_AT, REGULAR_FILE
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FILE,
     edit,

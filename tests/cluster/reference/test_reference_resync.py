@@ -5,8 +5,8 @@ import pytest
 from hammer2_cluster.reference import ReferenceCluster, UnknownOutcomeError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.inspection import trees_of
-from hammer2_cluster.store.replication.resynchronization.resync_worker import ATTEMPTS
-from hammer2_cluster.store.tree.inode_data import DIRECTORY, REGULAR_FILE, InodeData
+from hammer2_cluster.replication.resynchronization.resync_worker import ATTEMPTS
+from hammer2_cluster.storage.tree.inode_data import DIRECTORY, REGULAR_FILE, InodeData
 
 A, B = op.dirhash(b"a"), op.dirhash(b"b")
 

@@ -11,7 +11,7 @@ from icontract import ViolationError
 from hammer2_cluster.core.errors import NoQuorumError, NoSpaceError, NotFoundError
 from hammer2_cluster.reference import ReferenceCluster, WouldBlockError, operations
 from hammer2_cluster.reference.transaction import LockState
-from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup
 from tests.support.bug_kit import A_REFUSED_RENAME_FAILS_NO_NODE, NO_ROOM_FOR_A_RENAME

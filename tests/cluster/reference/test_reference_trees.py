@@ -7,7 +7,7 @@ import pytest
 
 from hammer2_cluster.reference import ExistsError, NoSpaceError, NotFoundError, ReferenceCluster, WouldBlockError
 from hammer2_cluster.reference import operations as op
-from hammer2_cluster.store.tree.inode_data import REGULAR_FILE
+from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FILE,
     edit,

@@ -19,13 +19,13 @@ from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Errand, Node
 from hammer2_cluster.runners.nodes import Gone
 from hammer2_cluster.runners.simulated import Event, Pick, Simulation, Stuck, first
-from hammer2_cluster.store.device.faults import Fault, Kind
-from hammer2_cluster.store.files.directory import UnavailableError
-from hammer2_cluster.store.tree import flush
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.lock_order import to_be_flushed
-from hammer2_cluster.store.tree.modification import modify as modify_chain
+from hammer2_cluster.storage.device.faults import Fault, Kind
+from hammer2_cluster.storage.files.directory import UnavailableError
+from hammer2_cluster.storage.tree import flush
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.lock_order import to_be_flushed
+from hammer2_cluster.storage.tree.modification import modify as modify_chain
 from hammer2_spec.vocabulary import CLUSTER_WROK, DIRHASH_VISIBLE, KEY_MAX, ChainFlag, Lookup, PfsType, Resolve
 from tests.support.sim_kit import FILES, World, by_seed, every_run, read_all
 from tests.support.store_kit import problems, tree_of

@@ -11,24 +11,24 @@ import pytest
 from hypothesis import settings
 
 from hammer2_cluster.core.retry import FAIL, WAIT, Cancelled, RetryPolicy, fail_after
+from hammer2_cluster.replication.failure.failures import Cause
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.replication.resynchronization import reclaim
+from hammer2_cluster.replication.resynchronization.resync import Resync
+from hammer2_cluster.replication.session.sessions import LOST, RECOVERIES
+from hammer2_cluster.replication.state.control import STEPS
 from hammer2_cluster.runners.threaded import TICK_SECONDS
-from hammer2_cluster.store.device.device import Device, WriteError
-from hammer2_cluster.store.device.faults import FOR_EVER, Fault, FaultyDevice, Kind
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.directory import FilesystemError, UnavailableError
-from hammer2_cluster.store.files.pfs import Root
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.failure.failures import Cause
-from hammer2_cluster.store.replication.resynchronization import reclaim
-from hammer2_cluster.store.replication.resynchronization.resync import Resync
-from hammer2_cluster.store.replication.session.sessions import LOST, RECOVERIES
-from hammer2_cluster.store.replication.state.control import STEPS
+from hammer2_cluster.storage.device.device import Device, WriteError
+from hammer2_cluster.storage.device.faults import FOR_EVER, Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.directory import FilesystemError, UnavailableError
+from hammer2_cluster.storage.files.pfs import Root
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.promises import write_promise
+from hammer2_cluster.storage.tree.volume_header import generations
+from hammer2_cluster.storage.tree.write_digest import NOTHING, SPOILED, Journal
 from hammer2_cluster.store.service import Service
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.promises import write_promise
-from hammer2_cluster.store.tree.volume_header import generations
-from hammer2_cluster.store.tree.write_digest import NOTHING, SPOILED, Journal
-from hammer2_spec.store.protocol.state import Phase, Setup, State
+from hammer2_spec.replication.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
 from tests.support.clock_kit import CLOCK
 from tests.support.store_kit import Ids, flush_half_way, reopen, tree_of
@@ -378,7 +378,7 @@ def test_continuous_writers_take_turns_without_failing() -> None:
 def test_node_that_times_out_at_the_end_of_its_mount_is_excluded(
     monkeypatch,
 ) -> None:
-    monkeypatch.setattr("hammer2_cluster.store.device.queued.CACHE_BYTES", 0)  # so that every read can be slow
+    monkeypatch.setattr("hammer2_cluster.storage.device.queued.CACHE_BYTES", 0)  # so that every read can be slow
     devices = new_devices()
     with serving(devices) as service:
         assert service.clients[0].root.array[2].chain is not None

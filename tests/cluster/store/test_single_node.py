@@ -4,9 +4,9 @@ import threading
 
 import pytest
 
+from hammer2_cluster.replication.local import Store
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Node
-from hammer2_cluster.store.local import Store
 from tests.support.sim_kit import FILES, devices_with
 from tests.support.store_kit import content_of, put
 

@@ -26,8 +26,8 @@ from hammer2_oracle.protocol.verdict import candidates, differences, refusal
 from hammer2_oracle.protocol.walks import event, walk, with_gaps
 from hammer2_oracle.schemas import text_of
 from hammer2_oracle.terminal.status import Status
-from hammer2_spec.store.protocol.model import ACTIONS
-from hammer2_spec.store.protocol.state import MECHANISMS
+from hammer2_spec.replication.protocol.model import ACTIONS
+from hammer2_spec.replication.protocol.state import MECHANISMS
 
 CLUSTERS = {
     "one client": Cluster(masters=3, writes=1000, space=True),
@@ -198,7 +198,7 @@ def test_an_unnamed_action_is_explained_with_the_result_of_each_candidate(tmp_pa
 
 
 def line_of(function: str, text: str) -> int:
-    from hammer2_spec.store.protocol import writing
+    from hammer2_spec.replication.protocol import writing
 
     lines = Path(writing.__file__).read_text().splitlines()
     start = next(n for n, line in enumerate(lines) if line.startswith(f"def {function}("))

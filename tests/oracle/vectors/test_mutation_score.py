@@ -21,7 +21,7 @@ from hammer2_oracle.vectors.sets import resolve_vectors
 from hammer2_oracle.vectors.strength import MutationScore, strength
 from hammer2_proofs.engines.mutation.mutants import Mutant, Mutation, mutate
 from hammer2_spec.original.semantics import REPAIRED, SEED
-from hammer2_spec.store.protocol import reading, writing
+from hammer2_spec.replication.protocol import reading, writing
 
 EVERY = 60
 VECTORS = resolve_vectors(REPAIRED, "quick")

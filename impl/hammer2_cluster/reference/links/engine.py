@@ -13,11 +13,11 @@ from hammer2_cluster.reference.filesystem import ListedFilesystem
 from hammer2_cluster.reference.links.chains import LinkedChains
 from hammer2_cluster.reference.links.ends import ClientEnd, Mirror, NodeEnd
 from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.replication.assembly import Served
 from hammer2_cluster.runners.node import Node, Suspended, suspended
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.replication.assembly import Served
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import own
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import own
 
 
 class LocalWire:

@@ -4,7 +4,7 @@ from typing import Final
 
 from msgspec import DecodeError, Struct, msgpack
 
-from hammer2_cluster.store.tree.layout import MAX_RADIX
+from hammer2_cluster.storage.tree.layout import MAX_RADIX
 
 MAX_MESSAGE_BYTES: Final = (1 << MAX_RADIX) + 512
 

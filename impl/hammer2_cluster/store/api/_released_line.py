@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from typing import Final
 
 from hammer2_cluster.core.deadline import Deadline
+from hammer2_cluster.replication.errors import UnknownOutcomeError
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Outcome, Ticket
 from hammer2_cluster.store.api.content import File
-from hammer2_cluster.store.api.errors import UnknownOutcomeError
 
 
 @dataclass(slots=True, eq=False)

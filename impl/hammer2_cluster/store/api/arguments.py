@@ -4,8 +4,8 @@ from collections.abc import Callable
 from typing import SupportsIndex, TypeVar
 
 from hammer2_cluster.core.interruptions import ordinary
-from hammer2_cluster.store.api.errors import ClusterError, StoreError
-from hammer2_cluster.store.tree.inode_data import NAME_MAX
+from hammer2_cluster.replication.errors import ClusterError, StoreError
+from hammer2_cluster.storage.tree.inode_data import NAME_MAX
 
 Result = TypeVar("Result")
 

@@ -10,6 +10,12 @@ from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.errors import ClusterError, NotFoundError, StoreError
+from hammer2_cluster.replication.outbox.digests import NO_FILE, Digest, base_after_reading
+from hammer2_cluster.replication.outbox.memory import ClusterMemory
+from hammer2_cluster.storage.files.directory import check_name, shown
+from hammer2_cluster.storage.files.file_data import BLOCK_BYTES
+from hammer2_cluster.storage.files.view import View
 from hammer2_cluster.store.api.arguments import check_integer, within_memory
 from hammer2_cluster.store.api.calls.changes import (
     commit_deletion,
@@ -28,18 +34,12 @@ from hammer2_cluster.store.api.client.operation import Operation, SharedConnecti
 from hammer2_cluster.store.api.client.pacing import AutoResync
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.store.api.content import Content, File, files_of
-from hammer2_cluster.store.api.errors import ClusterError, NotFoundError, StoreError
 from hammer2_cluster.store.api.maintenance.healing import Healer
 from hammer2_cluster.store.api.maintenance.repair import NodeReport, Repair
 from hammer2_cluster.store.api.monitoring.health import Status, look_at
 from hammer2_cluster.store.api.reader import Name, Reader, encoded, sought
 from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
-from hammer2_cluster.store.files.directory import check_name, shown
-from hammer2_cluster.store.files.file_data import BLOCK_BYTES
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.outbox.digests import NO_FILE, Digest, base_after_reading
-from hammer2_cluster.store.replication.outbox.memory import ClusterMemory
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 Result = TypeVar("Result")

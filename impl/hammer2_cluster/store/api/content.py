@@ -13,11 +13,11 @@ from typing import IO, Final, NamedTuple, cast
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.core.streams import Source, pieces_from, read_some
+from hammer2_cluster.replication.errors import NoSpaceError
+from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, hole_of
+from hammer2_cluster.storage.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.api.arguments import within_memory
-from hammer2_cluster.store.api.errors import NoSpaceError
 from hammer2_cluster.store.api.sparse import holes_in
-from hammer2_cluster.store.files.file_data import BLOCK_BYTES, hole_of
-from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
 
 PIECE_BYTES: Final = 1 << 20
 _PAGE_BYTES: Final = 1 << 16

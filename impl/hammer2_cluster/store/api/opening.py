@@ -7,6 +7,14 @@ from pathlib import Path
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.storage.device.device import check_size
+from hammer2_cluster.storage.device.file import real_path
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.tree.images import unique_id
+from hammer2_cluster.storage.tree.layout import INDIRECT_RADIX
+from hammer2_cluster.storage.tree.members import Members
+from hammer2_cluster.storage.tree.volume_header import check_geometry
 from hammer2_cluster.store.api.arguments import check_integer
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.long_work import frozen
@@ -21,14 +29,6 @@ from hammer2_cluster.store.api.storage.directory import Directory
 from hammer2_cluster.store.api.storage.media import Devices, Media
 from hammer2_cluster.store.api.storage.store_files import initialize
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
-from hammer2_cluster.store.device.device import check_size
-from hammer2_cluster.store.device.file import real_path
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.tree.images import unique_id
-from hammer2_cluster.store.tree.layout import INDIRECT_RADIX
-from hammer2_cluster.store.tree.members import Members
-from hammer2_cluster.store.tree.volume_header import check_geometry
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 

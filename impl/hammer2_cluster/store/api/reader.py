@@ -11,23 +11,23 @@ from typing import Final, Self, TypeVar
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import is_interruption, ordinary
 from hammer2_cluster.core.streams import Target, write_all
+from hammer2_cluster.replication.errors import ClusterError, DamagedError, NotFoundError, StoreError
+from hammer2_cluster.replication.outbox.batches import SoftView
+from hammer2_cluster.storage.device.device import Device, DeviceError
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.files.directory import shown
+from hammer2_cluster.storage.files.file_data import Hole
+from hammer2_cluster.storage.files.kept import RescueView
+from hammer2_cluster.storage.files.view import Listing, View
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
 from hammer2_cluster.store.api.arguments import check_name_length, within_memory
 from hammer2_cluster.store.api.client.connection import peek
 from hammer2_cluster.store.api.client.dropped import close_when_dropped
-from hammer2_cluster.store.api.errors import ClusterError, DamagedError, NotFoundError, StoreError
 from hammer2_cluster.store.api.sparse import leave_hole
 from hammer2_cluster.store.api.storage.addresses import NODE_FILE, remote_node
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
-from hammer2_cluster.store.device.device import Device, DeviceError
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.files.directory import shown
-from hammer2_cluster.store.files.file_data import Hole
-from hammer2_cluster.store.files.kept import RescueView
-from hammer2_cluster.store.files.view import Listing, View
 from hammer2_cluster.store.network.pinned import PinnedNode
-from hammer2_cluster.store.replication.outbox.batches import SoftView
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
 
 Result = TypeVar("Result")
 Name = str | bytes

@@ -6,15 +6,15 @@ from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
 from hammer2_cluster.core.deadline import Deadline
+from hammer2_cluster.replication.outbox import marks
+from hammer2_cluster.replication.outbox.batches import SoftView
+from hammer2_cluster.replication.outbox.memory import SharedMemory, copy_and_remember
+from hammer2_cluster.replication.outbox.writing import NewFile
+from hammer2_cluster.storage.files.directory import check_name
 from hammer2_cluster.store.api.client.operation import Operation, SharedConnection
 from hammer2_cluster.store.api.client.soft_access import ConnectedMember, SoftOperation
 from hammer2_cluster.store.api.content import Content, files_of
 from hammer2_cluster.store.api.reader import Name, Reader, decoded, encoded, sought
-from hammer2_cluster.store.files.directory import check_name
-from hammer2_cluster.store.replication.outbox import marks
-from hammer2_cluster.store.replication.outbox.batches import SoftView
-from hammer2_cluster.store.replication.outbox.memory import SharedMemory, copy_and_remember
-from hammer2_cluster.store.replication.outbox.writing import NewFile
 
 Result = TypeVar("Result")
 

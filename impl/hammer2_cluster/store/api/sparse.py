@@ -9,7 +9,7 @@ import tempfile
 from collections.abc import Iterator
 
 from hammer2_cluster.core.interruptions import ordinary, tolerate
-from hammer2_cluster.store.files.file_data import BLOCK_BYTES
+from hammer2_cluster.storage.files.file_data import BLOCK_BYTES
 
 
 def _regular_file(file: object) -> io.IOBase | None:

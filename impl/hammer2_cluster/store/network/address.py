@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
 from hammer2_cluster.core.interruptions import ordinary
-from hammer2_cluster.store.device.file import read_small_file, sync_directory, sync_file
+from hammer2_cluster.storage.device.file import read_small_file, sync_directory, sync_file
 
 Role = Literal["node", "client"]
 _ADDRESS: Final = re.compile(r"(?:\[([0-9A-Fa-f:.]+)\]:|([A-Za-z0-9_][A-Za-z0-9._-]{0,252}):|:?)([0-9]{1,5})")

@@ -5,7 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from hammer2_cluster.store.device.device import Device, DeviceError, ReadError
+from hammer2_cluster.storage.device.device import Device, DeviceError, ReadError
 from hammer2_cluster.store.network.messages import MAX_CAUSE_LENGTH, printable
 
 DAMAGE: Final = ".damage"

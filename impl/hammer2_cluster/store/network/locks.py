@@ -10,9 +10,9 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import check_deadline, pause
 from hammer2_cluster.core.errors import TimedOutError
-from hammer2_cluster.store.device.device import is_lock_lost
-from hammer2_cluster.store.device.node_state import NodeState
-from hammer2_cluster.store.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.storage.device.device import is_lock_lost
+from hammer2_cluster.storage.device.node_state import NodeState
+from hammer2_cluster.storage.device.queued import QueuedDevice, wait_for_queues
 from hammer2_cluster.store.network.messages import LAST_TICKET
 from hammer2_cluster.store.network.remote import RemoteNode, lock_pause
 from hammer2_spec.store import locking

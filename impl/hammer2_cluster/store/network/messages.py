@@ -4,8 +4,8 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 
-from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES
-from hammer2_cluster.store.tree.layout import HEADER_BYTES, HEADER_COUNT, MAX_VOLUME_BYTES
+from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES
+from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, MAX_VOLUME_BYTES
 
 VERSION: Final = 1
 """The version that every node and client speaks."""

@@ -12,7 +12,7 @@ from typing import Final, assert_never
 import msgspec
 
 from hammer2_cluster.core import host, timing
-from hammer2_cluster.store.device.device import (
+from hammer2_cluster.storage.device.device import (
     MIN_BLOCK_BYTES,
     Device,
     DeviceError,
@@ -22,21 +22,21 @@ from hammer2_cluster.store.device.device import (
     WriteError,
     check_block,
 )
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.network import messages as m
-from hammer2_cluster.store.network.faults import Faults
-from hammer2_cluster.store.network.views import Views
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.images import retire_image, swap_image
-from hammer2_cluster.store.tree.layout import (
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.images import retire_image, swap_image
+from hammer2_cluster.storage.tree.layout import (
     HEADER_BYTES,
     HEADER_COUNT,
     MAX_VOLUME_BYTES,
     PROMISE_OFFSET,
     header_offset,
 )
-from hammer2_cluster.store.tree.promises import read_promise, write_promise
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, VolumeHeader, generations
+from hammer2_cluster.storage.tree.promises import read_promise, write_promise
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, VolumeHeader, generations
+from hammer2_cluster.store.network import messages as m
+from hammer2_cluster.store.network.faults import Faults
+from hammer2_cluster.store.network.views import Views
 from hammer2_spec.store import locking
 
 _CLIENTS: Final = 1024

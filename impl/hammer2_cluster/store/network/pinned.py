@@ -6,11 +6,11 @@ from typing import Final
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import pause
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.device.device import BusyError, DeviceError, DisconnectedError, WriteError
-from hammer2_cluster.store.device.frozen import Frozen
+from hammer2_cluster.storage.device.device import BusyError, DeviceError, DisconnectedError, WriteError
+from hammer2_cluster.storage.device.frozen import Frozen
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations
 from hammer2_cluster.store.network.messages import LAST_TICKET
 from hammer2_cluster.store.network.remote import RemoteNode, lock_pause
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
 
 
 def _freeze(node: RemoteNode) -> Frozen | None:

@@ -12,16 +12,16 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.interruptions import ordinary
-from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, Extent
-from hammer2_cluster.store.device.queued import QueuedDevice, wait_for_queues
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.tree.block_table import BlockTable
-from hammer2_cluster.store.tree.blockref import Entry
-from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.check_codes import matches
-from hammer2_cluster.store.tree.freemap import is_an_extent
-from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_cluster.store.tree.layout import (
+from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES, Extent
+from hammer2_cluster.storage.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.block_table import BlockTable
+from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.check_codes import matches
+from hammer2_cluster.storage.tree.freemap import is_an_extent
+from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.layout import (
     HEADER_BYTES,
     HEADER_COUNT,
     LEAF_BYTES,
@@ -29,8 +29,8 @@ from hammer2_cluster.store.tree.layout import (
     RESERVED_BYTES,
     header_offset,
 )
-from hammer2_cluster.store.tree.volume import table_of
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, VolumeHeader
+from hammer2_cluster.storage.tree.volume import table_of
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, VolumeHeader
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, DIRHASH_LOMASK, MAXCLUSTER, SET_COUNT, BrefType
 
 _TOP_BLOCKS: Final = 3

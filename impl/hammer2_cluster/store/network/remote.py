@@ -10,9 +10,9 @@ import msgspec
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.interruptions import ordinary
-from hammer2_cluster.store.device import queued
-from hammer2_cluster.store.device.crash import Sync, Write
-from hammer2_cluster.store.device.device import (
+from hammer2_cluster.storage.device import queued
+from hammer2_cluster.storage.device.crash import Sync, Write
+from hammer2_cluster.storage.device.device import (
     BusyError,
     DeviceError,
     DisconnectedError,
@@ -22,10 +22,10 @@ from hammer2_cluster.store.device.device import (
     ReadError,
     WriteError,
 )
-from hammer2_cluster.store.device.frozen import Frozen
+from hammer2_cluster.storage.device.frozen import Frozen
+from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, PROMISE_OFFSET
+from hammer2_cluster.storage.tree.promises import promised_in
 from hammer2_cluster.store.network import messages as m
-from hammer2_cluster.store.tree.layout import HEADER_BYTES, HEADER_COUNT, PROMISE_OFFSET
-from hammer2_cluster.store.tree.promises import promised_in
 from hammer2_spec.store import locking
 
 Expected = TypeVar("Expected", m.State, m.Data)

@@ -14,7 +14,7 @@ from zmq.utils.monitor import parse_monitor_message
 
 from hammer2_cluster.core.deadline import never
 from hammer2_cluster.core.interruptions import ordinary
-from hammer2_cluster.store.device.device import DisconnectedError
+from hammer2_cluster.storage.device.device import DisconnectedError
 from hammer2_cluster.store.network.address import Address, Keys
 from hammer2_cluster.store.network.messages import MAX_MESSAGE_BYTES
 from hammer2_cluster.store.network.node import ServedNode

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 from hammer2_cluster.core.deadline import Deadline
-from hammer2_cluster.store.device.queued import QueuedDevice
+from hammer2_cluster.storage.device.queued import QueuedDevice
 from hammer2_cluster.store.network.locks import NodeLocks
 
 

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from typing import Final
 
 from hammer2_cluster.core import timing
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.frozen import FrozenView
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.frozen import FrozenView
 
 MAX_VIEWS: Final = 16
 """A further view replaces the one that was read least recently."""

@@ -1,6 +1,6 @@
 """``hammer2-cluster explore``: model-check a model within its bounds.
 
-``hammer2_proofs.store.protocol.models`` builds the model from the options, and the explorer checks its invariants in
+``hammer2_proofs.replication.protocol.models`` builds the model from the options, and the explorer checks its invariants in
 every reachable state. *Progress*, or liveness, means that the model reaches its goal once faults stop. It needs the
 whole graph of states, so it is checked only after a complete search without violations.
 """
@@ -44,7 +44,7 @@ class Bounded(click.Option):
 
     def get_help_record(self, ctx: click.Context) -> tuple[str, str] | None:
         """Return the option's line of help."""
-        from hammer2_proofs.store.protocol.models import MODELS
+        from hammer2_proofs.replication.protocol.models import MODELS
 
         bound = next(model.bounds[self.name] for model in MODELS.values() if self.name in model.bounds)
         self.help = f"{bound.meaning.capitalize()}: {bound.values}."
@@ -112,7 +112,7 @@ def _explore(model: str, options: dict[str, Any], cluster: DaskCluster | None) -
     from hammer2_proofs.engines.explorer.dask_workers import DaskWorkers
     from hammer2_proofs.engines.explorer.report import as_object, traces
     from hammer2_proofs.engines.explorer.search import search
-    from hammer2_proofs.store.protocol.models import build, switches_of
+    from hammer2_proofs.replication.protocol.models import build, switches_of
 
     switches = {*options["plus"], *(f"without-{name.replace('-', '_')}" for name in options["without"])}
     if options["bug"]:
@@ -201,7 +201,7 @@ def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":
 
 def _progress_can_be_checked(model: Model[Any, Any]) -> None:
     """Raise ValueError if a liveness check would be meaningless for this model."""
-    from hammer2_spec.store.protocol.state import UNLIMITED
+    from hammer2_spec.replication.protocol.state import UNLIMITED
 
     if model.goal is None:
         raise ValueError(f"{model.name} has no goal to make progress to")

@@ -31,12 +31,12 @@ def node() -> None:
 @keys_option
 def serve(image: Path, listen: str | None, keys: Path | None) -> ExitStatus:
     """Serve an image from 'store init' until Ctrl-C. Prints the address, and logs faults on standard error."""
-    from hammer2_cluster.store.device.device import DeviceError
-    from hammer2_cluster.store.device.file import FileDevice
+    from hammer2_cluster.storage.device.device import DeviceError
+    from hammer2_cluster.storage.device.file import FileDevice
+    from hammer2_cluster.storage.tree.volume_header import BadVolumeError
     from hammer2_cluster.store.network import sockets
     from hammer2_cluster.store.network.address import Address, load_keys
     from hammer2_cluster.store.network.node import ServedNode
-    from hammer2_cluster.store.tree.volume_header import BadVolumeError
     from hammer2_oracle.cli.store.log import logged
 
     try:

@@ -16,7 +16,7 @@ from hammer2_oracle.terminal.status import ExitStatus
 
 
 def _change(directory: Path, node: int, how: How | None) -> None:
-    from hammer2_cluster.store.device.device import ShortageError
+    from hammer2_cluster.storage.device.device import ShortageError
     from hammer2_oracle.cli.store.directory import StoreError, images
 
     if node >= len(images(directory)):

@@ -35,7 +35,7 @@ def a_store_command(function: Callable[P, ExitStatus]) -> Callable[P, ExitStatus
 
     @wraps(function)
     def run(*args: P.args, **kwargs: P.kwargs) -> ExitStatus:
-        from hammer2_cluster.store.api.errors import ClusterError, UnknownOutcomeError
+        from hammer2_cluster.replication.errors import ClusterError, UnknownOutcomeError
 
         try:
             return function(*args, **kwargs)

@@ -33,7 +33,7 @@ Way = TypeVar("Way")
 
 def listing() -> None:
     """Print the models, their bounds and switches."""
-    from hammer2_proofs.store.protocol.models import MODELS, option
+    from hammer2_proofs.replication.protocol.models import MODELS, option
 
     for name, entry in MODELS.items():
         click.echo(f"{name}: {entry.about}")
@@ -62,7 +62,7 @@ def printed(
     """
     from rich.console import Console
 
-    from hammer2_proofs.store.protocol.models import parameters
+    from hammer2_proofs.replication.protocol.models import parameters
 
     console = Console(highlight=False, markup=False, width=None if sys.stdout.isatty() else WIDE)
     console.print(f"{found.model.name}: {', '.join(parameters(found.model))}")
@@ -91,7 +91,7 @@ def printed(
 
 def verdict(found: "Found", result: Mapping[str, Any], restrictions: Sequence[Restriction]) -> str:
     """Return the line that sums up a search. A pass names its bounds."""
-    from hammer2_proofs.store.protocol.models import parameters
+    from hammer2_proofs.replication.protocol.models import parameters
 
     invariants = counted(len(_invariants(found)), "invariant")
     if result["violations"]:

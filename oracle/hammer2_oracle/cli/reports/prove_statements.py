@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from hammer2_oracle.terminal.words import listed
 from hammer2_proofs.original.votes import lemmas
 from hammer2_proofs.original.votes.mark_proofs import ONLY_MODELLED
-from hammer2_proofs.store.protocol import induction as protocol
+from hammer2_proofs.replication.protocol import induction as protocol
 from hammer2_proofs.upstream.vote import evaluation
 from hammer2_proofs.upstream.vote.obligations import COUNTING, NEVER_RAISES
 from hammer2_spec.original.decision import master_count

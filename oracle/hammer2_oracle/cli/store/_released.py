@@ -10,15 +10,11 @@ from typing import IO, Final
 
 from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.core.streams import pieces_from
-from hammer2_cluster.store.api.client.connection import Connection
-from hammer2_cluster.store.api.content import PIECE_BYTES
-from hammer2_cluster.store.api.errors import StoreError
-from hammer2_cluster.store.api.maintenance.repair import Repair
-from hammer2_cluster.store.api.storage import notes
-from hammer2_cluster.store.api.storage.directory import Directory, members_in
-from hammer2_cluster.store.api.storage.store_files import in_words
-from hammer2_cluster.store.device.device import DeviceError
-from hammer2_cluster.store.files.directory import (
+from hammer2_cluster.replication.errors import StoreError
+from hammer2_cluster.replication.failure import replacements
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.files.directory import (
     FilesystemError,
     NotFoundError,
     UnavailableError,
@@ -26,12 +22,16 @@ from hammer2_cluster.store.files.directory import (
     printable,
     shown,
 )
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.failure import replacements
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.tree.images import REPLACEMENT, unique_id
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError
+from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_cluster.store.api.content import PIECE_BYTES
+from hammer2_cluster.store.api.maintenance.repair import Repair
+from hammer2_cluster.store.api.storage import notes
+from hammer2_cluster.store.api.storage.directory import Directory, members_in
+from hammer2_cluster.store.api.storage.store_files import in_words
 from hammer2_cluster.store.service import Service
-from hammer2_cluster.store.tree.images import REPLACEMENT, unique_id
-from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_oracle.cli.store.directory import _FileError, name_of, named_errors
 from hammer2_oracle.cli.store.resync import Node, _in_words
 from hammer2_oracle.terminal.options import complain

@@ -17,22 +17,22 @@ import click
 
 from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.core.outcomes import Fatal
+from hammer2_cluster.replication.errors import StoreError, UnknownOutcomeError
+from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.device.file import real_path, sync_directory
+from hammer2_cluster.storage.files.directory import FilesystemError
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.images import OLD, unique_id
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.content import as_sized_file
-from hammer2_cluster.store.api.errors import StoreError, UnknownOutcomeError
 from hammer2_cluster.store.api.reader import Rescue
 from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.api.storage.addresses import NODE_FILE
 from hammer2_cluster.store.api.storage.directory import Directory, members_in
 from hammer2_cluster.store.api.storage.store_files import IMAGE, UNFINISHED, images, in_words
 from hammer2_cluster.store.api.storage.store_files import initialize as make_store
-from hammer2_cluster.store.device.device import DeviceError
-from hammer2_cluster.store.device.file import real_path, sync_directory
-from hammer2_cluster.store.files.directory import FilesystemError
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.tree.images import OLD, unique_id
-from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_oracle.terminal.files import output
 from hammer2_oracle.terminal.options import complain
 from hammer2_proofs.support.progress import progress_display

@@ -12,12 +12,12 @@ import click
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
 from hammer2_cluster.core.streams import Target
+from hammer2_cluster.replication.outbox.batches import SoftView
+from hammer2_cluster.storage.files.directory import printable, shown
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.files.view import Listing, View
 from hammer2_cluster.store.api.reader import Reader, Rescue
 from hammer2_cluster.store.api.soft import SoftMember
-from hammer2_cluster.store.files.directory import printable, shown
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.view import Listing, View
-from hammer2_cluster.store.replication.outbox.batches import SoftView
 from hammer2_oracle.cli.store.directory import byte_progress, complete, name_in_json, name_of
 from hammer2_oracle.terminal.files import sync_output
 from hammer2_oracle.terminal.options import complain

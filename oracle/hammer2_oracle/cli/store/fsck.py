@@ -11,17 +11,17 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.replication.disks.comparison import Difference, differences, files_on
+from hammer2_cluster.storage.device.device import Device, ReadError
+from hammer2_cluster.storage.device.frozen_queue import lost_views
+from hammer2_cluster.storage.files.directory import shown
+from hammer2_cluster.storage.files.fsck import Kind, damaged_headers, fsck, used_bytes
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.monitoring.roles import away_members
 from hammer2_cluster.store.api.opening import inspected
 from hammer2_cluster.store.api.storage import notes
-from hammer2_cluster.store.device.device import Device, ReadError
-from hammer2_cluster.store.device.frozen_queue import lost_views
-from hammer2_cluster.store.files.directory import shown
-from hammer2_cluster.store.files.fsck import Kind, damaged_headers, fsck, used_bytes
-from hammer2_cluster.store.replication.disks.comparison import Difference, differences, files_on
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.volume_header import BadVolumeError
 from hammer2_oracle.cli.store.directory import Counter, byte_progress, media_in, name_in_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted

@@ -4,10 +4,10 @@ import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from hammer2_cluster.store.replication.outbox.marks import Conflict
-from hammer2_cluster.store.replication.outbox.member import CONFLICT_LOG
-from hammer2_cluster.store.replication.outbox.restores import RESTORE_LOG
-from hammer2_cluster.store.tree.images import IMAGE_LOG
+from hammer2_cluster.replication.outbox.marks import Conflict
+from hammer2_cluster.replication.outbox.member import CONFLICT_LOG
+from hammer2_cluster.replication.outbox.restores import RESTORE_LOG
+from hammer2_cluster.storage.tree.images import IMAGE_LOG
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.words import escaped
 

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
+from hammer2_cluster.replication.errors import DamagedError, StoreError
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import DamagedError, StoreError
 from hammer2_cluster.store.api.monitoring.roles import roles_of
 from hammer2_oracle.cli.store.directory import cluster_in, media_in, within_timeout
 from hammer2_oracle.cli.store.log import told_conflicts

@@ -4,7 +4,7 @@ import threading
 from contextlib import suppress
 from pathlib import Path
 
-from hammer2_cluster.store.api.errors import TimedOutError, UnknownOutcomeError
+from hammer2_cluster.replication.errors import TimedOutError, UnknownOutcomeError
 from hammer2_cluster.store.api.maintenance.repair import NodeReport
 from hammer2_cluster.store.api.opening import watch
 from hammer2_oracle.cli.store.directory import cluster_in, images, media_in

@@ -15,16 +15,16 @@ import click
 
 from hammer2_cluster.core import timing
 from hammer2_cluster.original.membership import SOFT_TYPES
-from hammer2_cluster.store.api.errors import StoreError
+from hammer2_cluster.replication.errors import StoreError
+from hammer2_cluster.replication.local import NodeStatus, Store
+from hammer2_cluster.storage.files.directory import printable
+from hammer2_cluster.storage.files.pfs import Root
+from hammer2_cluster.storage.tree.members import in_one_line
 from hammer2_cluster.store.api.monitoring.health import IS_FULL, Status, assess, look_at
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.reader import encoded
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.notes import How
-from hammer2_cluster.store.files.directory import printable
-from hammer2_cluster.store.files.pfs import Root
-from hammer2_cluster.store.local import NodeStatus, Store
-from hammer2_cluster.store.tree.members import in_one_line
 from hammer2_oracle.cli.store.directory import media_in, name_in_json
 from hammer2_oracle.decision.explanation import Explanation, access_in_words, explain, quorum_tid, without_source
 from hammer2_oracle.terminal.options import complain

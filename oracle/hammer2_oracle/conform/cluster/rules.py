@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
 from hammer2_spec.original.claims import CLAIMS
-from hammer2_spec.store.protocol import invariants
+from hammer2_spec.replication.protocol import invariants
 from hammer2_spec.transition_system import stable_name
 
 

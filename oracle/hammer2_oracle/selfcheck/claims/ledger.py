@@ -36,8 +36,8 @@ from hammer2_spec.original.decision.properties import PROPERTIES, sentence_of
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import RESOLVE_REPAIRS
 from hammer2_spec.original.votes import properties as vote_properties
-from hammer2_spec.store import mounting_model, snapshots, survival
-from hammer2_spec.store.protocol import goals, inductive, invariants, tree, witnesses
+from hammer2_spec.replication import mounting_model, snapshots, survival
+from hammer2_spec.replication.protocol import goals, inductive, invariants, tree, witnesses
 from hammer2_spec.transition_system import stable_name
 from hammer2_spec.upstream.sync import properties as sync_properties
 
@@ -194,8 +194,8 @@ def _search_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
 def _explored() -> dict[object, str]:
     """Return the protocol's invariants, witnesses and goals that the explorer evaluates, with the step that does."""
-    from hammer2_proofs.store.protocol.models import build
-    from hammer2_proofs.store.protocol.verification import DEEP, STANDARD
+    from hammer2_proofs.replication.protocol.models import build
+    from hammer2_proofs.replication.protocol.verification import DEEP, STANDARD
 
     found: dict[object, str] = {}
     for step, runs in ("protocol-deep", DEEP), ("protocol", STANDARD):
@@ -399,7 +399,7 @@ def _without_repairs() -> dict[str, dict[str, None]]:
     """Return, for each check, the ablations that it detects according to the stored counterexamples."""
     from hammer2_oracle.operations import counterexamples
     from hammer2_proofs.original.decision import stored_matrix
-    from hammer2_proofs.store.protocol import findings as protocol_findings
+    from hammer2_proofs.replication.protocol import findings as protocol_findings
 
     found: dict[str, dict[str, None]] = {}
     for row in stored_matrix.load()["rows"]:

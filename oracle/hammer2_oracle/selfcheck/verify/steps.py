@@ -106,7 +106,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "survival",
-        _module("store.survival"),
+        _module("replication.survival"),
         140,
         Kind.PROVED,
         "The protocol keeps every acknowledged write while a majority of the masters' disks survives",
@@ -237,7 +237,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "protocol",
-        _module("store.protocol.verification", "protocol", "tree"),
+        _module("replication.protocol.verification", "protocol", "tree"),
         35,
         Kind.EXPLORED,
         "The protocol's invariants hold; nodes catch up once faults stop",
@@ -255,7 +255,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "locking",
-        _module("store.protocol.locking"),
+        _module("store.locking"),
         5,
         Kind.EXPLORED,
         "The node lock keeps two clients from using stale data",
@@ -321,7 +321,7 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "calibration",
-        _module("store.protocol.verification", "calibration"),
+        _module("replication.protocol.verification", "calibration"),
         8,
         about="The model checker finds the known number of states of a model",
         needs=LLVM,
@@ -357,7 +357,7 @@ def _extended(name: str, cpu_budget: int, *commands: tuple[str, ...]) -> Step:
 
 DEEP_STEPS: tuple[Step, ...] = (
     _larger("plain-port", 1000, (*PLAIN_PORT, "--deep")),
-    _extended("survival", 240, _module("store.survival", "--deep")),
+    _extended("survival", 240, _module("replication.survival", "--deep")),
     _extended("proofs", 170, (*PROVE, "equivalence")),
     _larger(
         "contracts",
@@ -405,7 +405,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         _module("store.schedules", "--deep", "--seconds", "3"),
         _module("store.schedules.ablation", "--seconds", "1"),
     ),
-    _extended("findings", 760, _module("store.protocol.ablations", "--again")),
+    _extended("findings", 760, _module("replication.protocol.ablations", "--again")),
     _larger(
         "state-machine",
         1290,
@@ -441,7 +441,7 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     Step(
         "protocol-deep",
-        joined(_module("store.protocol.verification", "--deep"), _module("store.protocol.decisions")),
+        joined(_module("replication.protocol.verification", "--deep"), _module("replication.protocol.decisions")),
         790,
         Kind.EXPLORED,
         "The protocol's invariants and progress hold at larger bounds",

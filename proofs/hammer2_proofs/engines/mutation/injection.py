@@ -3,7 +3,7 @@
 A list is a TOML file with one table for each bug, whose keys are the fields of ``Bug``::
 
     ["a slave votes"]
-    edits = [["hammer2_spec.store.protocol.reading:answers", "i < m.masters", "True"]]
+    edits = [["hammer2_spec.replication.protocol.reading:answers", "i < m.masters", "True"]]
 """
 
 import ast

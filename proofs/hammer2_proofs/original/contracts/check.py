@@ -86,7 +86,7 @@ class Target:
     """A function with contracts."""
 
     name: str
-    """Without the package: ``store.tree.layout.zones``, ``store.device.faults.Fault.strikes``."""
+    """Without the package: ``storage.tree.layout.zones``, ``storage.device.faults.Fault.strikes``."""
     owner: type | None
     function: Callable[..., Any]
     requires: Sequence[str]

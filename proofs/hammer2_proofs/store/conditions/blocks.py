@@ -3,12 +3,12 @@
 from typing import Final
 
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.volume import table_of
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import peek
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.tree.blockref import Entry
-from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.volume import table_of
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_proofs.store.conditions.states import Fault
 from hammer2_proofs.store.stateful.simulator.images import Image
 from hammer2_spec.vocabulary import BrefType

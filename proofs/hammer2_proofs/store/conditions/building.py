@@ -7,10 +7,10 @@ from itertools import count
 from random import Random
 from typing import Final
 
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.storage.files.file_data import BLOCK_BYTES
+from hammer2_cluster.storage.tree.layout import RECEIPT_OFFSET, UNIT_BYTES
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.files.file_data import BLOCK_BYTES
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.tree.layout import RECEIPT_OFFSET, UNIT_BYTES
 from hammer2_proofs.store.conditions.blocks import block_of, damage
 from hammer2_proofs.store.conditions.disks import Disks
 from hammer2_proofs.store.conditions.ledger import Files, Ledger

@@ -5,8 +5,8 @@ from contextlib import suppress
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from hammer2_cluster.replication.errors import NotFoundError
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import NotFoundError
 from hammer2_cluster.store.api.maintenance.repair import NodeReport
 from hammer2_proofs.store.conditions.ledger import Files
 from hammer2_proofs.store.conditions.sight import Answers

@@ -4,11 +4,11 @@ from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_proofs.store.stateful.simulator.images import Image
 
 

@@ -7,7 +7,7 @@ from functools import cached_property
 from typing import Final, NamedTuple
 
 import hammer2_cluster
-from hammer2_cluster.store.api.errors import ClusterError, NotFoundError
+from hammer2_cluster.replication.errors import ClusterError, NotFoundError
 from hammer2_cluster.store.api.reader import Reader
 from hammer2_proofs.store.conditions.disks import Disks, fingerprint
 from hammer2_proofs.store.stateful.simulator.images import Image

@@ -3,7 +3,7 @@
 from enum import Enum
 from typing import Final, NamedTuple
 
-from hammer2_cluster.store.api.errors import ClusterError, UnknownOutcomeError
+from hammer2_cluster.replication.errors import ClusterError, UnknownOutcomeError
 from hammer2_cluster.store.api.maintenance.repair import NodeReport
 from hammer2_proofs.store.conditions.calls import Call, Kind, Result
 from hammer2_proofs.store.conditions.disks import Disks

@@ -30,12 +30,12 @@ from unittest.mock import patch
 
 import click
 
-from hammer2_cluster.store.replication.state.control import STEPS
+from hammer2_cluster.replication.state.control import STEPS
 from hammer2_proofs.engines.mutation.runner import exit_status, run_mutants
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Coverage, cases
 from hammer2_proofs.original.operations.search import search as search_operations
-from hammer2_proofs.store.protocol.findings import STUCK, load, shortest
+from hammer2_proofs.replication.protocol.findings import STUCK, load, shortest
 from hammer2_proofs.store.schedules.counterexample import picture, shortened
 from hammer2_proofs.store.schedules.guided import guided
 from hammer2_proofs.store.schedules.injected_bugs import PLANTS, without_halves
@@ -48,7 +48,7 @@ from hammer2_proofs.store.schedules.world import Scenario
 from hammer2_proofs.support.options import report_option, seed_option
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.semantics import REPAIRED_2, all_but, repairs_of
-from hammer2_spec.store.protocol.state import MECHANISMS, Setup, State
+from hammer2_spec.replication.protocol.state import MECHANISMS, Setup, State
 
 MAX_BAD: Final = 1
 """Failing answers of the chain layer per run. One exposes every repair."""

@@ -16,9 +16,9 @@ from hammer2_proofs.engines.explorer.search import search as explore
 from hammer2_proofs.store.schedules.judge import SPECIFIED, Outcome
 from hammer2_proofs.store.schedules.search import Found
 from hammer2_proofs.store.schedules.world import World
-from hammer2_spec.store.protocol.model import SPACE, protocol
-from hammer2_spec.store.protocol.ranks import ranked
-from hammer2_spec.store.protocol.state import Setup, State
+from hammer2_spec.replication.protocol.model import SPACE, protocol
+from hammer2_spec.replication.protocol.ranks import ranked
+from hammer2_spec.replication.protocol.state import Setup, State
 
 MEMORY: Final = 4 << 30
 """Bytes for the model checker."""

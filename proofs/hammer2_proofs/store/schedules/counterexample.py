@@ -20,7 +20,7 @@ from hammer2_proofs.store.schedules.judge import Violation, shown
 from hammer2_proofs.store.schedules.search import NO_END, Counterexample, must_end, what_breaks
 from hammer2_proofs.store.schedules.world import STRIKES, Move, Scenario, Void, World
 from hammer2_proofs.support.words import counted
-from hammer2_spec.store.protocol.notation import SHOWN, writes
+from hammer2_spec.replication.protocol.notation import SHOWN, writes
 
 WIDTH: Final = 24
 """The width of a column."""

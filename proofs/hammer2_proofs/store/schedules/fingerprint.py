@@ -25,34 +25,34 @@ from xxhash import xxh3_128_digest
 
 from hammer2_cluster.core import enforcement
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.replication.assembly import Served
+from hammer2_cluster.replication.failure.failures import Failures
+from hammer2_cluster.replication.resynchronization.node_steps import NodeSteps
+from hammer2_cluster.replication.resynchronization.resync import Resync
+from hammer2_cluster.replication.resynchronization.tree_copy import Progress
+from hammer2_cluster.replication.session.session_context import SessionContext
+from hammer2_cluster.replication.session.sessions import Session
+from hammer2_cluster.replication.session.writing import Writer
+from hammer2_cluster.replication.state.control import Control
+from hammer2_cluster.replication.state.writer_queue import WriterQueue
 from hammer2_cluster.runners.front_end import FrontEnd, _Question
 from hammer2_cluster.runners.node import Errand, Node, Suspended, _Ending
 from hammer2_cluster.runners.nodes import Nodes
 from hammer2_cluster.runners.simulated import Simulation
-from hammer2_cluster.store.device.faults import FaultyDevice
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication.assembly import Served
-from hammer2_cluster.store.replication.failure.failures import Failures
-from hammer2_cluster.store.replication.resynchronization.node_steps import NodeSteps
-from hammer2_cluster.store.replication.resynchronization.resync import Resync
-from hammer2_cluster.store.replication.resynchronization.tree_copy import Progress
-from hammer2_cluster.store.replication.session.session_context import SessionContext
-from hammer2_cluster.store.replication.session.sessions import Session
-from hammer2_cluster.store.replication.session.writing import Writer
-from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.replication.state.writer_queue import WriterQueue
-from hammer2_cluster.store.tree.chain import Children, StoredChain
-from hammer2_cluster.store.tree.chains import StoredChains
-from hammer2_cluster.store.tree.free_extents import FreeExtents
-from hammer2_cluster.store.tree.freemap import Freemap
-from hammer2_cluster.store.tree.locks import ChainLock
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.write_digest import Journal
+from hammer2_cluster.storage.device.faults import FaultyDevice
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.tree.chain import Children, StoredChain
+from hammer2_cluster.storage.tree.chains import StoredChains
+from hammer2_cluster.storage.tree.free_extents import FreeExtents
+from hammer2_cluster.storage.tree.freemap import Freemap
+from hammer2_cluster.storage.tree.locks import ChainLock
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.write_digest import Journal
 from hammer2_proofs.store.schedules.frames import state_of
 from hammer2_proofs.store.schedules.judge import Judge, Recorded
 from hammer2_proofs.store.schedules.media import Medium
 from hammer2_proofs.store.schedules.world import Client, Watcher, World
-from hammer2_spec.store.protocol.state import State
+from hammer2_spec.replication.protocol.state import State
 
 Form = Any
 """Nested sequences of ints, strings and bytes, which marshal can serialize."""

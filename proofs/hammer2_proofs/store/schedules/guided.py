@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from hammer2_proofs.store.schedules.search import Counterexample, what_breaks
 from hammer2_proofs.store.schedules.walks import make_or_step
 from hammer2_proofs.store.schedules.world import FAULTS, Move, Scenario, World
-from hammer2_spec.store.protocol.state import State
+from hammer2_spec.replication.protocol.state import State
 
 MAX_MOVES: Final = 80
 """Moves after the starting state: about one session and one write."""

@@ -17,17 +17,17 @@ from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.runners.node import Node
-from hammer2_cluster.store.files.directory import FilesystemError
-from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.tree.chain import StoredChain
-from hammer2_cluster.store.tree.chains import StoredChains
-from hammer2_cluster.store.tree.promises import EPOCH_BITS
-from hammer2_cluster.store.tree.references import unaccounted
+from hammer2_cluster.storage.files.directory import FilesystemError
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import StoredChains
+from hammer2_cluster.storage.tree.promises import EPOCH_BITS
+from hammer2_cluster.storage.tree.references import unaccounted
 from hammer2_proofs.store.schedules.media import MARKS, STRANGE, WRITES, Medium, after_power_loss, names_at
 from hammer2_proofs.store.schedules.restart import restarted
-from hammer2_spec.store.protocol.model import STORE_ACTIONS
-from hammer2_spec.store.protocol.state import UNLIMITED, Phase, Setup, State, replacement, syncing
+from hammer2_spec.replication.protocol.model import STORE_ACTIONS
+from hammer2_spec.replication.protocol.state import UNLIMITED, Phase, Setup, State, replacement, syncing
 
 SPECIFIED: Final = {action.name: action for action in STORE_ACTIONS}
 """The protocol's actions, taken directly from the specification."""

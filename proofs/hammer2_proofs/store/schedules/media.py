@@ -13,19 +13,19 @@ from typing import Final, NamedTuple
 
 from xxhash import xxh3_128_digest
 
-from hammer2_cluster.store.device.device import check_block
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.filesystem import mount
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.tree.blockref import Entry
-from hammer2_cluster.store.tree.chain import table_in
-from hammer2_cluster.store.tree.chains import at_once, dirhash
-from hammer2_cluster.store.tree.check_codes import matches
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.tree.making import format_volume
-from hammer2_cluster.store.tree.volume import entries_in
-from hammer2_cluster.store.tree.volume_header import VolumeHeader, confirmed_tid, generations
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.storage.device.device import check_block
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.filesystem import mount
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.chain import table_in
+from hammer2_cluster.storage.tree.chains import at_once, dirhash
+from hammer2_cluster.storage.tree.check_codes import matches
+from hammer2_cluster.storage.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.storage.tree.making import format_volume
+from hammer2_cluster.storage.tree.volume import entries_in
+from hammer2_cluster.storage.tree.volume_header import VolumeHeader, confirmed_tid, generations
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, EMBEDDED_BYTES, BrefType, PfsType
 

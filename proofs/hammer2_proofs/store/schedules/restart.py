@@ -5,8 +5,8 @@ from contextlib import closing
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.retry import FAIL
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.store.replication.engine import Engine
 from hammer2_proofs.store.schedules.media import FILE, Medium, content_in
 
 

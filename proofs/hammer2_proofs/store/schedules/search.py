@@ -18,11 +18,11 @@ from dataclasses import dataclass, field, replace
 from multiprocessing import get_context
 from typing import Final, NamedTuple
 
-from hammer2_cluster.store.device.faults import Count
+from hammer2_cluster.storage.device.faults import Count
 from hammer2_proofs.store.schedules.fingerprint import fingerprint
 from hammer2_proofs.store.schedules.judge import Violation, broken_by
 from hammer2_proofs.store.schedules.world import FAULTS, Move, Scenario, Void, World
-from hammer2_spec.store.protocol.state import State
+from hammer2_spec.replication.protocol.state import State
 
 Fingerprint = Callable[[World], bytes]
 OUT_OF_TIME = "out of time"

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
-from hammer2_cluster.store.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_proofs.store.schedules.fingerprint import Canon, Form, digest, fingerprint, form_of
 from hammer2_proofs.store.schedules.search import Fingerprint, Found, search
 from hammer2_proofs.store.schedules.world import Scenario, World

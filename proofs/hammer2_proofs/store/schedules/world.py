@@ -17,20 +17,20 @@ from typing import Any, Final, NamedTuple, cast
 from hammer2_cluster.core.retry import Cancelled, RetryPolicy
 from hammer2_cluster.original.lookups import lookup_done
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.replication.assembly import Assembly
+from hammer2_cluster.replication.failure.failures import Cause
+from hammer2_cluster.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
+from hammer2_cluster.replication.resynchronization.resync_worker import SynchronizationThread
+from hammer2_cluster.replication.session.sessions import LOST, Session, Unwritten
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.runners.simulated import Event, Simulation
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.files.directory import FilesystemError, lock_again
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication.assembly import Assembly
-from hammer2_cluster.store.replication.failure.failures import Cause
-from hammer2_cluster.store.replication.resynchronization.resync import CHECKPOINT_EVERY, Resync
-from hammer2_cluster.store.replication.resynchronization.resync_worker import SynchronizationThread
-from hammer2_cluster.store.replication.session.sessions import LOST, Session, Unwritten
-from hammer2_cluster.store.tree import lock_order
-from hammer2_cluster.store.tree.write_digest import Journal
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.files.directory import FilesystemError, lock_again
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.tree import lock_order
+from hammer2_cluster.storage.tree.write_digest import Journal
 from hammer2_proofs.store.schedules.judge import Judge, Outcome, Recorded, Violation
 from hammer2_proofs.store.schedules.media import (
     EXTRA,
@@ -48,7 +48,7 @@ from hammer2_proofs.store.schedules.media import (
 from hammer2_proofs.store.schedules.mounting import mounted
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.semantics import REPAIRED_2, all_but, repairs_of
-from hammer2_spec.store.protocol.state import MECHANISMS
+from hammer2_spec.replication.protocol.state import MECHANISMS
 from hammer2_spec.vocabulary import EMBEDDED_BYTES
 
 GRACE: Final = 50

@@ -14,16 +14,16 @@ from random import Random
 from types import CodeType, FrameType
 from typing import Final, cast
 
-from hammer2_cluster.store import replication
+from hammer2_cluster import replication
+from hammer2_cluster.storage.device.crash import Write, apply, random_losses
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.faults import FaultyDevice
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.device.queued import QueuedDevice
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
+from hammer2_cluster.storage.tree.promises import read_promise
 from hammer2_cluster.store.api.storage.media import Devices, Opened
-from hammer2_cluster.store.device.crash import Write, apply, random_losses
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.faults import FaultyDevice
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.device.queued import QueuedDevice
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.layout import PROMISE_OFFSET
-from hammer2_cluster.store.tree.promises import read_promise
 from hammer2_proofs.store.schedules.scenarios import STANDARD
 from hammer2_proofs.store.schedules.search import search
 from hammer2_proofs.store.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, drawn

@@ -11,8 +11,8 @@ from contextlib import nullcontext
 from functools import partial
 
 from hammer2_cluster.core import timing
+from hammer2_cluster.replication.errors import ClusterError
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import ClusterError
 from hammer2_cluster.store.api.maintenance.repair import NodeReport
 from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.faults import fault

@@ -15,14 +15,14 @@ from queue import SimpleQueue
 from typing import Final
 
 import hammer2_cluster as h2
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.files.fsck import problems_of
+from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.store.api.opening import inspected, watch
 from hammer2_cluster.store.api.storage.directory import Directory
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.files.fsck import problems_of
 from hammer2_cluster.store.network import sockets
 from hammer2_cluster.store.network.address import Address
 from hammer2_cluster.store.network.node import ServedNode
-from hammer2_cluster.store.tree.chains import at_once
 
 _NODES: Final = 4
 _TIMEOUT_SECONDS: Final = 120

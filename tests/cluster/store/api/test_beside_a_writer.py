@@ -14,12 +14,12 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core import timing
+from hammer2_cluster.storage.device import frozen
+from hammer2_cluster.storage.device.frozen_queue import FrozenDevice
 from hammer2_cluster.store.api.maintenance.healing import Healer
 from hammer2_cluster.store.api.monitoring import health
 from hammer2_cluster.store.api.storage.directory import Directory
 from hammer2_cluster.store.api.storage.timed_device import TimedDevice
-from hammer2_cluster.store.device import frozen
-from hammer2_cluster.store.device.frozen_queue import FrozenDevice
 from hammer2_cluster.store.network import views
 from hammer2_cluster.store.network.remote import RemoteNode
 from hammer2_oracle.cli.store import fsck

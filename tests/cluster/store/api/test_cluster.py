@@ -15,10 +15,10 @@ from functools import partial
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.device.file import sync_file
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.device.file import sync_file
 from tests.support.sim_kit import devices_with
 from tests.support.waiting import wait_until
 

@@ -6,16 +6,16 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.failure.failures import ROOT
+from hammer2_cluster.replication.resynchronization import checkpoint
+from hammer2_cluster.replication.resynchronization.tree_copy import CheckpointSchedule
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.maintenance.repair import Repair
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.replication.failure.failures import ROOT
-from hammer2_cluster.store.replication.resynchronization import checkpoint
-from hammer2_cluster.store.replication.resynchronization.tree_copy import CheckpointSchedule
-from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_proofs.store.conditions.blocks import block_of
 from hammer2_proofs.store.conditions.states import Fault as Part
 from hammer2_proofs.store.stateful.simulator.images import Image

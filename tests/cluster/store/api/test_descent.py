@@ -7,18 +7,18 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.failure.restores import TOO_OLD
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.replication.session import opening
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.tree import ancestry
+from hammer2_cluster.storage.tree.layout import RECEIPT_OFFSET
+from hammer2_cluster.storage.tree.volume_header import NO_ANCESTRY
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.restores import TOO_OLD
-from hammer2_cluster.store.replication.session import opening
-from hammer2_cluster.store.tree import ancestry
-from hammer2_cluster.store.tree.layout import RECEIPT_OFFSET
-from hammer2_cluster.store.tree.volume_header import NO_ANCESTRY
 from hammer2_spec.vocabulary import PfsType
 from tests.support.recovery_kit import opened
 from tests.support.soft_kit import copy_of, seeded_host, view_of, zero

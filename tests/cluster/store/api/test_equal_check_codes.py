@@ -3,7 +3,7 @@
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.store.files import directory, file_data, filesystem
+from hammer2_cluster.storage.files import directory, file_data, filesystem
 from hammer2_proofs.store.conditions.blocks import block_of
 from hammer2_proofs.store.conditions.states import Fault
 from tests.support.recovery_kit import images, opened, pages, rescued, spoil

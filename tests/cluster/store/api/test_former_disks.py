@@ -6,18 +6,18 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.failure.restores import TOO_OLD, examine, too_old
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.tree import ancestry
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.images import newest_header
+from hammer2_cluster.storage.tree.lineage import read_receipt
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import NO_ANCESTRY
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.restores import TOO_OLD, examine, too_old
-from hammer2_cluster.store.tree import ancestry
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.images import newest_header
-from hammer2_cluster.store.tree.lineage import read_receipt
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import NO_ANCESTRY
 from hammer2_proofs.store.stateful.simulator.contents import first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment
 from hammer2_spec.vocabulary import PfsType

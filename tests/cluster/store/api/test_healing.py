@@ -8,15 +8,15 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core import host
+from hammer2_cluster.storage.device.device import DisconnectedError
+from hammer2_cluster.storage.device.faults import Fault, Kind
+from hammer2_cluster.storage.device.frozen_queue import VIEW_DROPPED
+from hammer2_cluster.storage.files.fsck import problems_of
+from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.store.api.opening import inspected
 from hammer2_cluster.store.api.storage.directory import Directory
-from hammer2_cluster.store.device.device import DisconnectedError
-from hammer2_cluster.store.device.faults import Fault, Kind
-from hammer2_cluster.store.device.frozen_queue import VIEW_DROPPED
-from hammer2_cluster.store.files.fsck import problems_of
 from hammer2_cluster.store.network.remote import RemoteNode
 from hammer2_cluster.store.network.views import Views
-from hammer2_cluster.store.tree.chains import at_once
 from hammer2_oracle.cli.store.fsck import check_nodes
 from hammer2_proofs.store.stateful.simulator.contents import SIZE, first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment, in_turn
@@ -462,7 +462,7 @@ def test_a_repair_holds_up_no_put_beside_a_stopped_node(store, delay):
 @pytest.mark.slow
 def test_the_copies_of_two_clients_do_not_end_each_other_for_ever(store, monkeypatch):
     monkeypatch.setattr(
-        "hammer2_cluster.store.replication.resynchronization.tree_copy.CheckpointSchedule.is_due", False
+        "hammer2_cluster.replication.resynchronization.tree_copy.CheckpointSchedule.is_due", False
     )  # as on a full node
     store.away(2)
     store.put(0, "large", LARGE[:400_000])

@@ -11,13 +11,13 @@ import pytest
 import hammer2_cluster as h2
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.deadline import pause
+from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.store.api.client.soft_access import ConnectedMember
 from hammer2_cluster.store.api.maintenance import healing
 from hammer2_cluster.store.api.opening import watch
 from hammer2_cluster.store.api.storage import background
 from hammer2_cluster.store.api.storage.directory import Directory
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.file import FileDevice
 from tests.support.network_kit import Network
 from tests.support.recovery_kit import data, opened
 from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, new_disks, view_of

@@ -4,8 +4,8 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.replication.disks.scrub import recount
-from hammer2_cluster.store.tree.making import open_volume
+from hammer2_cluster.replication.disks.scrub import recount
+from hammer2_cluster.storage.tree.making import open_volume
 from tests.support.recovery_kit import data, images, opened, rescued, spoil, unspoil
 from tests.support.store_kit import problems
 

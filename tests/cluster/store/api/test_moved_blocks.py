@@ -5,10 +5,10 @@ import random
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from tests.support.store_kit import make, memory
 
 MIB = 1 << 20
@@ -154,7 +154,7 @@ def test_equal_files_of_one_commit_stay_apart():
 @pytest.mark.slow
 def test_files_of_one_commit_with_equal_check_codes_are_not_mixed_up(monkeypatch):
     monkeypatch.setattr(
-        "hammer2_cluster.store.tree.check_codes._ALGORITHMS", {n: lambda _: b"same" for n in range(2, 16)}
+        "hammer2_cluster.storage.tree.check_codes._ALGORITHMS", {n: lambda _: b"same" for n in range(2, 16)}
     )
     make(devices := memory(3, MIB))
     files = {"a": TWO_BLOCKS[:BLOCK], "b": TWO_BLOCKS[BLOCK:]}

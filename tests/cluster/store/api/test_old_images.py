@@ -13,9 +13,9 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core import host
-from hammer2_cluster.store.device.device import DeviceError
-from hammer2_cluster.store.tree import ancestry
-from hammer2_cluster.store.tree.images import retire_image
+from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.tree import ancestry
+from hammer2_cluster.storage.tree.images import retire_image
 from hammer2_proofs.store.stateful.simulator.contents import first_contents, first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment
 from hammer2_proofs.store.stateful.simulator.drives import Fuse

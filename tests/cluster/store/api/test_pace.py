@@ -7,10 +7,10 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core.deadline import CURRENT
+from hammer2_cluster.replication.session.barrier import Barrier
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.replication.session.barrier import Barrier
 from hammer2_cluster.store.service import Service
 from tests.support.network_kit import GatedDevice, Queued
 from tests.support.sim_kit import devices_with

@@ -10,14 +10,14 @@ from unittest.mock import AsyncMock
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.resynchronization import resync
+from hammer2_cluster.replication.state.numbering import zero_sequence
+from hammer2_cluster.storage.files.kept import PREFIX
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree import ancestry
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.files.kept import PREFIX
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.resynchronization import resync
-from hammer2_cluster.store.replication.state.numbering import zero_sequence
-from hammer2_cluster.store.tree import ancestry
 from tests.support.soft_kit import MASTERS, SOFT_MASTER, copy_of, new_disks, seeded_host, view_of
 
 pytestmark = pytest.mark.slow

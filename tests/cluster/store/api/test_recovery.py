@@ -5,10 +5,10 @@ from contextlib import closing
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
 from hammer2_cluster.store.api.client.connection import peek
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.service import Service
-from hammer2_cluster.store.tree.layout import RESERVED_BYTES
 from hammer2_proofs.store.conditions.blocks import block_of
 from hammer2_proofs.store.conditions.disks import fingerprint
 from hammer2_proofs.store.conditions.states import Fault as Part

@@ -7,17 +7,17 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.blocks import super_root_entry
+from hammer2_cluster.storage.files.replicas import leading
+from hammer2_cluster.storage.tree.layout import NODE_OFFSET, PROMISE_OFFSET, RECEIPT_OFFSET
+from hammer2_cluster.storage.tree.lineage import read_receipt
+from hammer2_cluster.storage.tree.promises import write_promise
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.maintenance.reviving import revive
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.blocks import super_root_entry
-from hammer2_cluster.store.files.replicas import leading
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.tree.layout import NODE_OFFSET, PROMISE_OFFSET, RECEIPT_OFFSET
-from hammer2_cluster.store.tree.lineage import read_receipt
-from hammer2_cluster.store.tree.promises import write_promise
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.recovery_kit import data, opened
 from tests.support.soft_kit import view_of, zero

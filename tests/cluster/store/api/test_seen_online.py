@@ -7,8 +7,8 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.store.replication.outbox import memory
-from hammer2_cluster.store.replication.outbox.digests import HASHED_BYTES, Digest
+from hammer2_cluster.replication.outbox import memory
+from hammer2_cluster.replication.outbox.digests import HASHED_BYTES, Digest
 from hammer2_proofs.store.stateful.simulator.contents import first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment
 from hammer2_proofs.store.stateful.simulator.equal_crcs import with_own_crcs

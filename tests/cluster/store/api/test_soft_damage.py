@@ -8,13 +8,13 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.outbox import writing
+from hammer2_cluster.storage.files.fsck import problems_of
+from hammer2_cluster.storage.files.replicas import leading
+from hammer2_cluster.storage.tree.freemap import Freemap
+from hammer2_cluster.storage.tree.volume import entries_in
+from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_cluster.store.api.client.soft_access import ConnectedMember
-from hammer2_cluster.store.files.fsck import problems_of
-from hammer2_cluster.store.files.replicas import leading
-from hammer2_cluster.store.replication.outbox import writing
-from hammer2_cluster.store.tree.freemap import Freemap
-from hammer2_cluster.store.tree.volume import entries_in
-from hammer2_cluster.store.tree.volume_header import generations
 from hammer2_spec.vocabulary import BrefType
 from tests.support.recovery_kit import data, opened
 from tests.support.soft_kit import SOFT_MASTER, copy_of, files_of, new_disks, view_of, zero

@@ -11,15 +11,15 @@ import pytest
 import hammer2_cluster as h2
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.replication.outbox.memory import ClusterMemory
+from hammer2_cluster.replication.outbox.writing import NewFile
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.fsck import problems_of
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.soft_access import ConnectedMember
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.fsck import problems_of
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.outbox.memory import ClusterMemory
-from hammer2_cluster.store.replication.outbox.writing import NewFile
 from hammer2_spec.vocabulary import PfsType
 from tests.support.marks import needs_seek_hole
 from tests.support.paths import ROOT

@@ -6,14 +6,14 @@ from contextlib import nullcontext
 import pytest
 
 from hammer2_cluster import Cluster, DivergedError, NotFoundError, StoreError
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.replication.outbox import writing
+from hammer2_cluster.replication.resynchronization import old_version
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.tree.promises import EPOCH_BITS
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.outbox import writing
-from hammer2_cluster.store.replication.resynchronization import old_version
-from hammer2_cluster.store.tree.promises import EPOCH_BITS
 from hammer2_spec.vocabulary import PfsType
 from tests.support.recovery_kit import data, opened, rescued
 from tests.support.soft_kit import MASTERS, SOFT_MASTER, SOFT_SLAVE, copy_of, files_of, new_disks, view_of

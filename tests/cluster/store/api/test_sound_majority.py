@@ -5,10 +5,10 @@ import random
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.tree.volume import entries_in
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.tree.volume import entries_in
 from hammer2_spec.vocabulary import BrefType
 from tests.support.store_kit import make, memory, reopen
 

@@ -8,15 +8,15 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.disks.compaction import compact
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.files.file_data import is_fragmented
+from hammer2_cluster.storage.files.filesystem import MAX_SNAPSHOTS
+from hammer2_cluster.storage.tree.free_extents import FreeExtents
+from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.files.file_data import is_fragmented
-from hammer2_cluster.store.files.filesystem import MAX_SNAPSHOTS
-from hammer2_cluster.store.replication.disks.compaction import compact
 from hammer2_cluster.store.service import Service
-from hammer2_cluster.store.tree.free_extents import FreeExtents
-from hammer2_cluster.store.tree.making import open_volume
 from tests.support.store_kit import make, memory, problems
 
 MIB = 1 << 20

@@ -7,7 +7,7 @@ import tempfile
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.store.files.file_data import BLOCK_BYTES, WrongSizeError
+from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, WrongSizeError
 from tests.support.marks import needs_seek_hole
 
 SIZE = 3 << 20

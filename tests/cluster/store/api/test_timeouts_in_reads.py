@@ -8,7 +8,7 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core.deadline import Deadline, check_deadline
-from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume import Volume
 
 LARGE = bytes(range(256)) * 256 * 10
 NAMES = [f"small-{number}" for number in range(40)]

@@ -9,13 +9,13 @@ import pytest
 import hammer2_cluster as h2
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.original import locking
+from hammer2_cluster.storage.device.faults import FaultyDevice
+from hammer2_cluster.storage.device.response_times import ResponseTimes, slow_nodes
+from hammer2_cluster.storage.files import voted
+from hammer2_cluster.storage.files.replicas import Block
+from hammer2_cluster.storage.files.voted import Vote
 from hammer2_cluster.store.api.client import connection
 from hammer2_cluster.store.api.client.connection import Connection
-from hammer2_cluster.store.device.faults import FaultyDevice
-from hammer2_cluster.store.device.response_times import ResponseTimes, slow_nodes
-from hammer2_cluster.store.files import voted
-from hammer2_cluster.store.files.replicas import Block
-from hammer2_cluster.store.files.voted import Vote
 from tests.support.network_kit import Queued
 from tests.support.store_kit import make, memory
 

@@ -7,11 +7,11 @@ import pytest
 
 import hammer2_cluster as h2
 from hammer2_cluster.core.deadline import CURRENT
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
 from tests.support.store_command_kit import good, refused, run
 from tests.support.store_kit import make, memory
 

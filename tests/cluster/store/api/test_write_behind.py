@@ -18,7 +18,7 @@ def test_a_put_is_not_acknowledged_with_a_block_that_the_disk_has_refused(tmp_pa
             raise OSError(errno.EIO, "Input/output error")
         return write(host, file, data, offset)
 
-    monkeypatch.setattr("hammer2_cluster.store.tree.volume.WRITE_BEHIND_BYTES", 0)
+    monkeypatch.setattr("hammer2_cluster.storage.tree.volume.WRITE_BEHIND_BYTES", 0)
     monkeypatch.setattr(Host, "write", refuse_the_first_block)
     with h2.create(tmp_path, masters=1, size=1 << 20) as cluster:
         cluster.put("file", BLOCK * 4)

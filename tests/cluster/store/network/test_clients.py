@@ -8,8 +8,8 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
-from hammer2_cluster.store.device.device import BusyError
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.device.device import BusyError
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.network.locks import NodeLocks
 from hammer2_cluster.store.network.node import ServedNode
 from hammer2_cluster.store.network.remote import RemoteNode

@@ -10,15 +10,15 @@ from hypothesis import strategies as st
 
 import hammer2_cluster as h2
 from hammer2_cluster.core import timing
-from hammer2_cluster.store.device.crash import JournalingDevice, Sync, Write
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.storage.device.crash import JournalingDevice, Sync, Write
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
+from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_cluster.store.network import messages as m
 from hammer2_cluster.store.network import views
 from hammer2_cluster.store.network.node import ServedNode
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.layout import PROMISE_OFFSET
-from hammer2_cluster.store.tree.volume_header import generations
 from tests.support.sim_kit import devices_with
 
 BLOCK = m.Block(1 << 18, b"x" * 1024)

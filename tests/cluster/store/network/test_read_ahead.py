@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, BusyError, Extent, ReadError
-from hammer2_cluster.store.device.queued import QueuedDevice
+from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES, BusyError, Extent, ReadError
+from hammer2_cluster.storage.device.queued import QueuedDevice
 from hammer2_cluster.store.network import messages
 from hammer2_cluster.store.network.remote import RemoteNode
 from hammer2_cluster.store.network.simulated import SimulatedLink

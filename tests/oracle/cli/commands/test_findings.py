@@ -18,13 +18,13 @@ from hammer2_oracle.findings.entry import efforts
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_proofs.original.decision.examples import judge
-from hammer2_proofs.store.protocol import findings as protocol_findings
+from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_spec.original.claims import CLAIMS
 from hammer2_spec.original.decision.properties import PROPERTIES
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.literal_findings import LITERAL_FINDINGS, LiteralFinding
 from hammer2_spec.original.semantics import REPAIRED_2, RESOLVE_REPAIRS, SEED, parse
-from hammer2_spec.store.protocol.findings import PROTOCOL_FINDINGS
+from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_spec.transition_system import for_display
 from hammer2_spec.upstream.sync import findings as of_sync
 from hammer2_spec.upstream.vote import reach
@@ -308,4 +308,6 @@ def test_stale_protocol_counterexamples_print_a_warning(monkeypatch: pytest.Monk
     monkeypatch.setattr(protocol_findings, "digest", lambda: "another")
     result = run("P01")
     assert result.exit_code == Status.AGREE
-    assert f"out of date. Regenerate it with: {python()} -m hammer2_proofs.store.protocol.ablations" in result.stderr
+    assert (
+        f"out of date. Regenerate it with: {python()} -m hammer2_proofs.replication.protocol.ablations" in result.stderr
+    )

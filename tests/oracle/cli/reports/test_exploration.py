@@ -18,9 +18,9 @@ from hammer2_proofs.engines.explorer.report import steps_of, traces
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.engines.explorer.table import RENUMBERED, columns, rows, whole
 from hammer2_proofs.engines.explorer.trace import Trace, fields
-from hammer2_proofs.store.protocol.models import MODELS, build, parameters
-from hammer2_spec.store.protocol import notation
-from hammer2_spec.store.protocol.state import UNLIMITED
+from hammer2_proofs.replication.protocol.models import MODELS, build, parameters
+from hammer2_spec.replication.protocol import notation
+from hammer2_spec.replication.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Model, for_display
 
 MEDIA = "every majority of intact media yields what was acknowledged"

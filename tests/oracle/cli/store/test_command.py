@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_oracle.cli import main
 from hammer2_oracle.cli.store._released import changing, mounted, opened, pieces_of
 from hammer2_oracle.cli.store.directory import StoreError

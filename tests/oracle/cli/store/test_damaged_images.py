@@ -13,8 +13,8 @@ from shutil import copytree
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.tree.chains import own
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.tree.chains import own
 from hammer2_oracle.cli.store._released import opened
 from hammer2_spec.original.semantics import REPAIRED
 from tests.support.store_command_kit import COMMAND, good, refused, run
@@ -252,7 +252,7 @@ def test_fsck_names_the_damaged_files(store: Path) -> None:
 
 INIT_THAT_IS_KILLED = """
 import os, pathlib, sys
-from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_oracle.cli import main
 name, most, directory = sys.argv[1], int(sys.argv[2]), sys.argv[3]
 place = FileDevice if name == "make" else pathlib.Path

@@ -6,10 +6,10 @@ from random import Random
 import pytest
 
 import hammer2_cluster
+from hammer2_cluster.storage.files.replicas import leading
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.volume import entries_in
 from hammer2_cluster.store.api.maintenance.repair import Repair
-from hammer2_cluster.store.files.replicas import leading
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.volume import entries_in
 from hammer2_oracle.cli.store._released import opened
 from hammer2_spec.original.semantics import REPAIRED_2
 from tests.support.store_command_kit import good, refused, run

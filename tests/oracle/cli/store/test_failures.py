@@ -11,11 +11,11 @@ from typing import Any
 
 import pytest
 
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage import notes as failures
 from hammer2_cluster.store.api.storage.notes import CAUSES, FILE, UNREADABLE
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.local import Store
 from tests.support.store_command_kit import COMMAND, good, refused, run
 from tests.support.store_kit import Ids, put
 from tests.support.terminal_kit import shown_on_a_terminal

@@ -12,7 +12,7 @@ import pytest
 from hypothesis import settings
 
 import hammer2_cluster
-from hammer2_cluster.store.device.file import FileDevice
+from hammer2_cluster.storage.device.file import FileDevice
 from tests.support.store_command_kit import good
 from tests.support.store_kit import content_of, problems, reopen
 from tests.support.store_writer import NAMES, file_of, run_until_killed, write_files

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 import hammer2_cluster as h2
 from bench import partitions
-from hammer2_cluster.store.device.device import DisconnectedError
+from hammer2_cluster.storage.device.device import DisconnectedError
 from hammer2_cluster.store.network import messages, sockets
 from hammer2_cluster.store.network.address import Address, load_keys, make_keys
 from hammer2_oracle.cli import main

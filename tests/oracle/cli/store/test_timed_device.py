@@ -9,12 +9,12 @@ import pytest
 from click.testing import Result
 
 from hammer2_cluster.core.deadline import Deadline
+from hammer2_cluster.storage.device.device import DeviceError, ReadError, WriteError
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.store.api.storage import timed_device
 from hammer2_cluster.store.api.storage.timed_device import TimedDevice
-from hammer2_cluster.store.device.device import DeviceError, ReadError, WriteError
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.tree.chains import at_once
 from tests.support.store_command_kit import good, run
 from tests.support.waiting import DEADLINE_SECONDS
 

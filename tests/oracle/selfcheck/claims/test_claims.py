@@ -25,7 +25,7 @@ from hammer2_oracle.selfcheck.verify.step import Kind
 from hammer2_oracle.selfcheck.verify.steps import level, named
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.engines.mutation.injection import read_bugs
-from hammer2_proofs.store.protocol import verification
+from hammer2_proofs.replication.protocol import verification
 from hammer2_proofs.store.schedules.judge import Judge
 from hammer2_spec.original import cluster_rules
 from hammer2_spec.original.claims import CLAIMS
@@ -185,7 +185,7 @@ def test_a_result_for_old_sources_is_reported_as_stale() -> None:
     "command",
     [
         ("hammer2-cluster", "prove", "protocol"),
-        ("python", "-m", "hammer2_proofs.store.protocol.mutation", "protocol"),
+        ("python", "-m", "hammer2_proofs.replication.protocol.mutation", "protocol"),
         ("python", "-m", "hammer2_proofs.original.decision.matrix"),
         ("python", "-m", "hammer2_proofs.store.schedules.__main__"),
     ],
@@ -218,7 +218,7 @@ def test_a_step_with_unknown_inputs_depends_on_all_sources(command: tuple[str, .
 @pytest.mark.slow
 def test_step_inputs_include_the_data_files_that_it_names() -> None:
     stored = ledger.ROOT / "proofs" / "hammer2_proofs" / "results" / "exploration.json"
-    assert stored in evidence.files_of(("python", "-m", "hammer2_proofs.store.protocol.verification"))
+    assert stored in evidence.files_of(("python", "-m", "hammer2_proofs.replication.protocol.verification"))
     assert stored not in evidence.files_of(("hammer2-cluster", "prove", "protocol"))
 
 
@@ -343,7 +343,7 @@ def test_json_output_lists_claims_results_and_checks() -> None:
     assert [claim["claim"] for claim in report["claims"]] == list(CLAIMS)
     [one] = json.loads(run("C96", "--json").stdout)["claims"]
     assert one["outcome"] == "not run"
-    assert {check["by"] for check in one["checks"]} == {"protocol", "tests/cluster/store/replication/test_resync.py"}
+    assert {check["by"] for check in one["checks"]} == {"protocol", "tests/cluster/replication/test_resync.py"}
 
 
 @pytest.mark.slow

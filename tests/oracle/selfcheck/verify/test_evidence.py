@@ -11,7 +11,7 @@ from tests.support.paths import ROOT
 
 SCHEDULES = ("python", "-m", "hammer2_proofs.store.schedules")
 MATRIX = ("python", "-m", "hammer2_proofs.original.decision.matrix")
-CONTROL = "impl/hammer2_cluster/store/replication/state/control.py"
+CONTROL = "impl/hammer2_cluster/replication/state/control.py"
 
 
 @pytest.fixture

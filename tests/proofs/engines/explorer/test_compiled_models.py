@@ -22,10 +22,10 @@ from hammer2_proofs.engines.explorer.reference import Reference
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.engines.explorer.trace import trace_to
-from hammer2_proofs.store.protocol.models import MODELS, build
-from hammer2_spec.store.protocol.inductive import no_number_is_negative
-from hammer2_spec.store.protocol.reading import has_new_write
-from hammer2_spec.store.protocol.state import (
+from hammer2_proofs.replication.protocol.models import MODELS, build
+from hammer2_spec.replication.protocol.inductive import no_number_is_negative
+from hammer2_spec.replication.protocol.reading import has_new_write
+from hammer2_spec.replication.protocol.state import (
     SEQUENCES,
     Client,
     Phase,
@@ -39,7 +39,7 @@ from hammer2_spec.store.protocol.state import (
     without_replies,
 )
 from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced, stable_name
-from tests.proofs.store.protocol.test_tree_resync import end_pass_without_a_flush, lose_source_after_a_later_write
+from tests.proofs.replication.protocol.test_tree_resync import end_pass_without_a_flush, lose_source_after_a_later_write
 
 MEMORY = 2**28
 WALKS, WALK = 20, 30

@@ -24,7 +24,7 @@ from hammer2_proofs.engines.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import Found, Progress, search
-from hammer2_proofs.store.protocol.models import build
+from hammer2_proofs.replication.protocol.models import build
 from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced
 from tests.support.toolchain_kit import needs_a_memory_limit
 

@@ -13,8 +13,8 @@ from hammer2_oracle.cli.commands.explore import explore
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.search import indices, search
 from hammer2_proofs.engines.explorer.trace import Trace
-from hammer2_proofs.store.protocol.models import build
-from hammer2_spec.store.protocol.state import UNLIMITED
+from hammer2_proofs.replication.protocol.models import build
+from hammer2_spec.replication.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Action, Model, replaced
 
 STARVED = [

@@ -8,7 +8,7 @@ import pytest
 from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injected, read_bugs
 from hammer2_proofs.engines.mutation.pieces import replace_piece
 from hammer2_proofs.engines.smt.source import source_of
-from hammer2_spec.store.snapshots import may_do_without
+from hammer2_spec.replication.snapshots import may_do_without
 from tests.support.bug_kit import BUGS
 from tests.support.paths import ROOT
 
@@ -18,7 +18,7 @@ LISTS = [
     for file in sorted((ROOT / folder).rglob("*.toml"))
     if "\nedits = " in file.read_text(encoding="utf-8")
 ]
-RULES = "hammer2_spec.store.snapshots"
+RULES = "hammer2_spec.replication.snapshots"
 ONE_HOLDER_IS_ENOUGH = Edit(f"{RULES}:may_do_without", "2 * holders > masters", "holders > 0")
 SOURCE = """
 def put(name, is_made):

@@ -8,7 +8,7 @@ import pytest
 from click.testing import CliRunner
 
 import mutate_store
-from hammer2_cluster.store.replication.failure import replacements
+from hammer2_cluster.replication.failure import replacements
 from hammer2_oracle.mutation import __main__ as command
 from hammer2_proofs import hunt_survivors
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate

@@ -1,6 +1,6 @@
 """Refusals of the unbounded lifter, and the check of the stratified fragment.
 
-tests/proofs/store/survival compares values.
+tests/proofs/replication/survival compares values.
 """
 
 from collections.abc import Mapping
@@ -13,8 +13,8 @@ from hammer2_proofs.engines.smt.obligations import find_model
 from hammer2_proofs.engines.smt.source import Refused, load
 from hammer2_proofs.engines.smt.unbounded import Domain, Subset, Table, UnboundedLifter
 from hammer2_proofs.engines.smt.values import Optional
-from hammer2_proofs.store.survival import logic
-from hammer2_spec.store.survival import Tid
+from hammer2_proofs.replication.survival import logic
+from hammer2_spec.replication.survival import Tid
 
 NODE, TID = Domain("Node"), Domain("Stamp", 0)
 STAMP = z3.Function("stamp", NODE.sort, TID.sort)

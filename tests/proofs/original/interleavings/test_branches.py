@@ -18,7 +18,7 @@ for part in STANDARD:
         for piece in sum(sample_and_rest(part), []):
             piece.run(Counter())
 """
-FOLDERS = ("reference", "runners", "store/replication")
+FOLDERS = ("reference", "runners", "replication")
 
 
 def measured_files(folder):

@@ -205,6 +205,6 @@ def test_a_bug_gives_a_program_that_fails_only_with_it(part, selection, function
 @pytest.mark.slow
 def test_a_bug_in_a_start_without_a_master_is_found():
     [restarts] = [part for part in PARTS if isinstance(part, command.Restarts)]
-    needs_every_tid = Edit("hammer2_cluster.store.replication.assembly:Assembly.__init__", "tid is None", "tid + 0 < 0")
+    needs_every_tid = Edit("hammer2_cluster.replication.assembly:Assembly.__init__", "tid is None", "tid + 0 < 0")
     with injected(needs_every_tid):
         assert all(prepared.restart_without(0) for prepared in restarts.states)

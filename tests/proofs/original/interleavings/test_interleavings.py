@@ -85,7 +85,7 @@ def test_a_commit_of_unknown_outcome_may_appear_after_a_reader_has_missed_it():
 
 def test_only_a_lock_may_keep_a_reconnected_node_from_voting(monkeypatch):
     run("lock_directory 1 yes; fail 2; reconnect 2; resync 2 yes; fail 2; reconnect 2")
-    monkeypatch.setattr("hammer2_cluster.store.replication.failure.failures.Failures.returned", lambda *_: None)
+    monkeypatch.setattr("hammer2_cluster.replication.failure.failures.Failures.returned", lambda *_: None)
     with pytest.raises(AssertionError, match="the_focus_is_at_the_quorums_tid"):
         run("fail 2; reconnect 2", recovers=False)
 
@@ -122,23 +122,23 @@ async def succeeds(*_):
 @pytest.mark.parametrize(
     ("target", "replacement", "steps", "invariant"),
     [
-        ("store.files.directory.modsync", succeeds, "lock 0; modify 0", "nothing_is_written"),
-        ("store.tree.locks.ChainLock._is_free_for", lambda *_: True, "lock 0 yes; lock 1", "an_exclusive_lock"),
+        ("storage.files.directory.modsync", succeeds, "lock 0; modify 0", "nothing_is_written"),
+        ("storage.tree.locks.ChainLock._is_free_for", lambda *_: True, "lock 0 yes; lock 1", "an_exclusive_lock"),
         ("reference.disk.Disk.sync", succeeds, "lock 0; modify 0; unlock 0", "every_majority"),
         (
-            "store.replication.engine.Engine.is_in_sync",
+            "replication.engine.Engine.is_in_sync",
             lambda *_: True,
             "fail 0; lock 1; modify 1; unlock 1; reconnect 0",
             "a_resynchronized",
         ),
         (
-            "store.replication.engine.Engine.is_in_sync",
+            "replication.engine.Engine.is_in_sync",
             lambda *_: True,
             "fail 0; lock 1; unlock 1; reconnect 0",
             "a_node_in_sync",
         ),
-        ("store.replication.state.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
-        ("store.tree.chains.StoredChains.unlock", lambda *_: None, "check", "unlocking_releases"),
+        ("replication.state.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
+        ("storage.tree.chains.StoredChains.unlock", lambda *_: None, "check", "unlocking_releases"),
     ],
 )
 def test_each_invariant_can_fail(monkeypatch, target, replacement, steps, invariant):
@@ -173,7 +173,7 @@ def test_the_program_of_the_search_runs_as_printed():
 @pytest.mark.long
 def test_hypothesis_shrinks_a_failure_to_a_program(monkeypatch):
     run("check")
-    monkeypatch.setattr("hammer2_cluster.store.tree.chains.StoredChains.unlock", lambda *_: None)
+    monkeypatch.setattr("hammer2_cluster.storage.tree.chains.StoredChains.unlock", lambda *_: None)
     limits = settings(deadline=None, database=None, report_multiple_bugs=False, stateful_step_count=6)
     with pytest.raises(AssertionError) as caught:
         run_state_machine_as_test(partial(InterleavingMachine, "repaired-2"), settings=limits)
@@ -197,7 +197,7 @@ def test_a_test_of_hypothesis_ends_at_its_first_failure_with_a_short_program(mon
         deadline=None, database=None, stateful_step_count=15, suppress_health_check=list(HealthCheck)
     )
     test = Counted.TestCase().runTest if as_test_case else partial(run_state_machine_as_test, Counted, settings=limits)
-    monkeypatch.setattr("hammer2_cluster.store.replication.failure.failures.Failures.returned", lambda *_: None)
+    monkeypatch.setattr("hammer2_cluster.replication.failure.failures.Failures.returned", lambda *_: None)
     with pytest.raises(AssertionError, match="is violated") as caught:
         test()
     assert [machine.counts["whole runs"] for machine in machines[:-1]] == [1] * (len(machines) - 1)

@@ -2,8 +2,8 @@
 
 import pytest
 
+from hammer2_cluster.replication.errors import NoQuorumError
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import NoQuorumError
 from hammer2_cluster.store.api.maintenance.repair import NodeReport
 from hammer2_proofs.store.conditions import calls, trial
 from hammer2_proofs.store.conditions.advice import Action, Advice, advice_in

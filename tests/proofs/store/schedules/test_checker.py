@@ -14,9 +14,9 @@ import pytest
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.runners.node import Suspended, suspended
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.making import open_volume
-from hammer2_cluster.store.tree.volume import Volume
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.making import open_volume
+from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_proofs.store.schedules import judge
 from hammer2_proofs.store.schedules.judge import MAX_COUNTED, MAX_IN_A_STEP, Outcome, Violation
 from hammer2_proofs.store.schedules.media import PAGE, SIZE, new_image

@@ -15,9 +15,9 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.original.objects import ClusterItem
+from hammer2_cluster.replication.failure.failures import Failures
 from hammer2_cluster.runners.front_end import FrontEnd
-from hammer2_cluster.store.replication.failure.failures import Failures
-from hammer2_cluster.store.tree.locks import ChainLock
+from hammer2_cluster.storage.tree.locks import ChainLock
 from hammer2_proofs.store.schedules import ablation, soundness, walks
 from hammer2_proofs.store.schedules import search as searching
 from hammer2_proofs.store.schedules.__main__ import main
@@ -33,7 +33,7 @@ from hammer2_proofs.store.schedules.scenarios import COMPLETE, DEEP, EVERY, GUID
 from hammer2_proofs.store.schedules.scripts import SCRIPTS
 from hammer2_proofs.store.schedules.search import Counterexample, search, search_all
 from hammer2_proofs.store.schedules.world import ANY, FAULTS, Move, Scenario, World
-from hammer2_spec.store.protocol.state import MECHANISMS
+from hammer2_spec.replication.protocol.state import MECHANISMS
 
 TWO_CLIENTS = Scenario("two clients on two nodes", (("write",), ("write",)), masters=2)
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.store.files.directory import UnavailableError
+from hammer2_cluster.storage.files.directory import UnavailableError
 from hammer2_proofs.store.schedules import ablation
 from hammer2_proofs.store.schedules.__main__ import main
 from hammer2_proofs.store.schedules.ablation import Tooth, bite
@@ -20,7 +20,7 @@ from hammer2_proofs.store.schedules.search import Found
 from hammer2_proofs.store.schedules.soundness import Comparison
 from hammer2_proofs.store.schedules.world import Scenario
 from hammer2_spec.original.semantics import REPAIRED_2, repairs_of
-from hammer2_spec.store.protocol.state import MECHANISMS
+from hammer2_spec.replication.protocol.state import MECHANISMS
 
 
 async def fails(*_: object) -> None:

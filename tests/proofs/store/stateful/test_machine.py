@@ -158,7 +158,7 @@ def test_an_excuse_expires_and_is_counted():
 
 
 def test_small_thresholds_reach_the_store_and_are_taken_back():
-    from hammer2_cluster.store.files import file_data
+    from hammer2_cluster.storage.files import file_data
 
     usual = file_data.RUN_BLOCKS
     with thresholds.applied({place: values[0] for place, values in thresholds.SMALL_VALUES.items()}):
@@ -217,12 +217,10 @@ def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_ho
     of_service = {
         "store/service.py",
         "runners/threaded.py",
-        "store/replication/soft.py",
-        "store/device/delays.py",
+        "replication/soft.py",
+        "storage/device/delays.py",
     }
-    assert users == below_the_host | of_service | {
-        "store/replication/engine.py"
-    }  # its mutex is never held during a wait
+    assert users == below_the_host | of_service | {"replication/engine.py"}  # its mutex is never held during a wait
 
 
 def test_every_injected_bug_has_a_stored_program():

@@ -6,7 +6,7 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.store.stateful.checks.protocol import Committed, Flushed, PageRun, Promised
 from hammer2_proofs.store.stateful.model import Violation
 from hammer2_proofs.store.stateful.programs import Program
-from hammer2_spec.store.survival import Tid
+from hammer2_spec.replication.survival import Tid
 
 STORE = "hammer2_cluster.store"
 WRITE_OF_A_PROMISE = r"""await device.write(

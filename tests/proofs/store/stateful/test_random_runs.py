@@ -4,7 +4,7 @@ import pytest
 from hypothesis import seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from hammer2_cluster.store.replication.state.control import STEPS, Control
+from hammer2_cluster.replication.state.control import STEPS, Control
 from hammer2_oracle.conform.searching import BACKEND
 from hammer2_proofs.store.stateful.machine import ClusterMachine
 

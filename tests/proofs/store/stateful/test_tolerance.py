@@ -126,6 +126,6 @@ def test_beyond_the_tolerance_a_file_may_be_lost_but_never_wrong():
     assert program.outcome(counts=counts).error is None
     assert counts["reads"] > counts["strict reads"] == 0
     with edited(
-        Edit("hammer2_cluster.store.tree.check_codes:matches", "algorithm(methods) not in _ALGORITHMS", "True")
+        Edit("hammer2_cluster.storage.tree.check_codes:matches", "algorithm(methods) not in _ALGORITHMS", "True")
     ):
         assert LINEARIZABLE.text in str(program.failure())

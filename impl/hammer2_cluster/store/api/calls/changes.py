@@ -7,6 +7,26 @@ from functools import partial
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.errors import (
+    ClusterError,
+    DamagedError,
+    NoSpaceError,
+    NotFoundError,
+    UnknownOutcomeError,
+)
+from hammer2_cluster.storage.files import kept
+from hammer2_cluster.storage.files.directory import shown
+from hammer2_cluster.storage.files.file_data import (
+    BLOCK_BYTES,
+    TABLE_RESERVE_BYTES,
+    must_fit,
+    room_for_tables,
+    space_to_write,
+)
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.files.replicas import Copies, leading
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.store.api.arguments import within_memory
 from hammer2_cluster.store.api.client.connection import Change, Connection
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Outcome, Ticket
@@ -17,27 +37,7 @@ from hammer2_cluster.store.api.client.space import (
     with_all_space,
 )
 from hammer2_cluster.store.api.content import File
-from hammer2_cluster.store.api.errors import (
-    ClusterError,
-    DamagedError,
-    NoSpaceError,
-    NotFoundError,
-    UnknownOutcomeError,
-)
-from hammer2_cluster.store.files import kept
-from hammer2_cluster.store.files.directory import shown
-from hammer2_cluster.store.files.file_data import (
-    BLOCK_BYTES,
-    TABLE_RESERVE_BYTES,
-    must_fit,
-    room_for_tables,
-    space_to_write,
-)
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.replicas import Copies, leading
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
-from hammer2_spec.store.protocol.state import majority
+from hammer2_spec.replication.protocol.state import majority
 
 
 def commit_planned(connection: Connection, plan: Callable[[View], Change]) -> None:

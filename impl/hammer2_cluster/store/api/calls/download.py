@@ -5,18 +5,18 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
+from hammer2_cluster.replication.errors import DamagedError, NoQuorumError, NotFoundError
+from hammer2_cluster.storage.device.frozen_queue import FrozenDevice, lost_views
+from hammer2_cluster.storage.files.replicas import Copies, Layout, identity, leading
+from hammer2_cluster.storage.files.view import View, copy_file
+from hammer2_cluster.storage.files.voted import VotedReader
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.diagnosis import warning
 from hammer2_cluster.store.api.client.long_work import frozen, volumes_on
 from hammer2_cluster.store.api.client.operation import Operation
 from hammer2_cluster.store.api.client.quorum_wait import VersionGoneError
-from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NotFoundError
 from hammer2_cluster.store.api.monitoring.node_health import Problem
 from hammer2_cluster.store.api.storage import notes
-from hammer2_cluster.store.device.frozen_queue import FrozenDevice, lost_views
-from hammer2_cluster.store.files.replicas import Copies, Layout, identity, leading
-from hammer2_cluster.store.files.view import View, copy_file
-from hammer2_cluster.store.files.voted import VotedReader
 from hammer2_cluster.store.network.read_ahead import Lookup
 
 SMALL_FILE_BYTES: Final = 1 << 17

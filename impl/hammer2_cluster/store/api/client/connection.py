@@ -11,33 +11,33 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import FAIL
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.runners.inline import Inline
-from hammer2_cluster.store.api.client.diagnosis import Diagnosis, agreed_version
-from hammer2_cluster.store.api.client.nodes import Mode, NodeSet
-from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
-from hammer2_cluster.store.api.errors import (
+from hammer2_cluster.replication.disks.scrub import Verified, scrub
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.errors import (
     ClusterError,
     NoQuorumError,
     NoSpaceError,
     TimedOutError,
     UnknownOutcomeError,
 )
+from hammer2_cluster.replication.session.reading import vote_on_root
+from hammer2_cluster.replication.session.sessions import Unwritten
+from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.storage.device.device import Device, DeviceError
+from hammer2_cluster.storage.device.response_times import slow_nodes
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.files.voted import Vote, VotedReader
+from hammer2_cluster.storage.tree.lineage import last_write
+from hammer2_cluster.storage.tree.members import members_of
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations
+from hammer2_cluster.store.api.client.diagnosis import Diagnosis, agreed_version
+from hammer2_cluster.store.api.client.nodes import Mode, NodeSet
+from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.store.api.monitoring.node_health import Problem
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
-from hammer2_cluster.store.device.device import Device, DeviceError
-from hammer2_cluster.store.device.response_times import slow_nodes
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.files.voted import Vote, VotedReader
-from hammer2_cluster.store.replication.disks.scrub import Verified, scrub
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.session.reading import vote_on_root
-from hammer2_cluster.store.replication.session.sessions import Unwritten
-from hammer2_cluster.store.tree.lineage import last_write
-from hammer2_cluster.store.tree.members import members_of
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 
 Result = TypeVar("Result")

@@ -5,17 +5,17 @@ from collections.abc import Collection
 from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.errors import DamagedError, NoQuorumError
+from hammer2_cluster.replication.failure.failures import Cause, DisabledError
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.storage.device.device import DeviceError, is_lock_lost, is_write_fault
+from hammer2_cluster.storage.files.directory import about, with_name
+from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.store.api.client.nodes import NodeSet
-from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError
 from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP, Health, Observation, Problem, judge
 from hammer2_cluster.store.api.storage import notes
-from hammer2_cluster.store.device.device import DeviceError, is_lock_lost, is_write_fault
-from hammer2_cluster.store.files.directory import about, with_name
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.failures import Cause, DisabledError
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_spec.store.protocol.state import majority
+from hammer2_spec.replication.protocol.state import majority
 
 _LOG: Final = logging.getLogger("hammer2_cluster.api.client.diagnosis")  # the released name
 _WARNINGS: Final = {

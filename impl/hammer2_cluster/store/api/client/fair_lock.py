@@ -7,8 +7,8 @@ from typing import Final
 
 from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import CURRENT, Deadline, Signal, wait_for
+from hammer2_cluster.replication.errors import StoreError, TimedOutError, UnknownOutcomeError
 from hammer2_cluster.store.api.content import File
-from hammer2_cluster.store.api.errors import StoreError, TimedOutError, UnknownOutcomeError
 
 GROUP_FILE_BYTES: Final = 1 << 16
 """A larger put is committed alone."""

@@ -7,15 +7,15 @@ from dataclasses import replace
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import pause
 from hammer2_cluster.core.retry import FAIL
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.frozen_queue import FrozenDevice
+from hammer2_cluster.storage.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Turn
 from hammer2_cluster.store.api.client.pacing import save_progress
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.frozen_queue import FrozenDevice
-from hammer2_cluster.store.device.queued import QueuedDevice, wait_for_queues
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.tree.volume import Volume
 
 Worked = Callable[[Engine[Inline]], None]
 """Called after each round of the resync workers."""

@@ -13,20 +13,20 @@ from hammer2_cluster.core.deadline import always, pause
 from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.storage.device import queued
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.node_state import NodeState
+from hammer2_cluster.storage.device.queued import QueuedDevice
+from hammer2_cluster.storage.tree.members import NOT_THERE, OF_ANOTHER_STORE, Members
 from hammer2_cluster.store.api.monitoring.roles import read_roles
 from hammer2_cluster.store.api.storage.media import Media, Opened
-from hammer2_cluster.store.device import queued
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.node_state import NodeState
-from hammer2_cluster.store.device.queued import QueuedDevice
 from hammer2_cluster.store.network.locks import NodeLocks
 from hammer2_cluster.store.network.read_ahead import Lookup, ReadAhead
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.tree.members import NOT_THERE, OF_ANOTHER_STORE, Members
 from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.store.participation import Member, may_go_on_without
-from hammer2_spec.store.protocol.state import majority
+from hammer2_spec.replication.participation import Member, may_go_on_without
+from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

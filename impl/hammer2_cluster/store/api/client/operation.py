@@ -10,13 +10,13 @@ from typing import Final, TypeVar
 from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import CURRENT, Deadline, Signal, always, never, wait_for
 from hammer2_cluster.core.interruptions import raise_hidden_interruption
+from hammer2_cluster.replication.errors import DamagedError, ExistsError, NotFoundError, StoreError
+from hammer2_cluster.replication.outbox.memory import ClusterMemory
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.fair_lock import FairLock, Ticket
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.content import File
-from hammer2_cluster.store.api.errors import DamagedError, ExistsError, NotFoundError, StoreError
 from hammer2_cluster.store.network import views
-from hammer2_cluster.store.replication.outbox.memory import ClusterMemory
 
 Result = TypeVar("Result")
 

@@ -7,11 +7,11 @@ import math
 from typing import Final
 
 from hammer2_cluster.core import host, timing
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.errors import TimedOutError
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.nodes import Mode
-from hammer2_cluster.store.api.errors import TimedOutError
-from hammer2_cluster.store.replication.engine import Engine
 
 STEPS_PER_WRITE: Final = 200
 STEPS_PER_BLOCK: Final = 20

@@ -5,7 +5,7 @@ from typing import Final, TypeVar
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import wait_for
-from hammer2_cluster.store.api.errors import NoQuorumError, StoreError, TimedOutError
+from hammer2_cluster.replication.errors import NoQuorumError, StoreError, TimedOutError
 
 Result = TypeVar("Result")
 

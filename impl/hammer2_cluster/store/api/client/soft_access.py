@@ -7,24 +7,24 @@ from typing import Final, TypeVar
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.errors import ClusterError, DamagedError, NoSpaceError, StoreError, UnknownOutcomeError
+from hammer2_cluster.replication.failure.restores import TOO_OLD
+from hammer2_cluster.replication.outbox.batches import MemberError
+from hammer2_cluster.replication.outbox.marks import Mark, read_mark
+from hammer2_cluster.replication.outbox.member import Member, Merge, Mount, Purpose, flushed_volume
+from hammer2_cluster.replication.outbox.memory import Seen
+from hammer2_cluster.replication.outbox.writing import NewFile
+from hammer2_cluster.replication.session.sessions import Unwritten
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.files.directory import about, with_name
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.tree.making import open_volume
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import confirmed_tid, generations
 from hammer2_cluster.store.api.client.long_work import Worked, await_queues, catch_up
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Operation, SharedConnection, Turn
 from hammer2_cluster.store.api.client.space import with_all_space
-from hammer2_cluster.store.api.errors import ClusterError, DamagedError, NoSpaceError, StoreError, UnknownOutcomeError
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.files.directory import about, with_name
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication.failure.restores import TOO_OLD
-from hammer2_cluster.store.replication.outbox.batches import MemberError
-from hammer2_cluster.store.replication.outbox.marks import Mark, read_mark
-from hammer2_cluster.store.replication.outbox.member import Member, Merge, Mount, Purpose, flushed_volume
-from hammer2_cluster.store.replication.outbox.memory import Seen
-from hammer2_cluster.store.replication.outbox.writing import NewFile
-from hammer2_cluster.store.replication.session.sessions import Unwritten
-from hammer2_cluster.store.tree.making import open_volume
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import confirmed_tid, generations
 
 Result = TypeVar("Result")
 

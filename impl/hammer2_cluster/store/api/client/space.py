@@ -3,10 +3,10 @@
 from collections.abc import Callable
 
 from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.replication.errors import ClusterError, NoSpaceError
+from hammer2_cluster.storage.files.file_data import is_fragmented
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.nodes import Mode
-from hammer2_cluster.store.api.errors import ClusterError, NoSpaceError
-from hammer2_cluster.store.files.file_data import is_fragmented
 
 
 def with_all_space(connection: Connection, commit: Callable[[], None]) -> None:

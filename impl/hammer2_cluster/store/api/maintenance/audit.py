@@ -4,20 +4,20 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.replication.disks.comparison import DataDigests, differences, files_on
+from hammer2_cluster.replication.resynchronization import checkpoint
+from hammer2_cluster.storage.device.device import Device, DeviceError
+from hammer2_cluster.storage.device.frozen_queue import LostView, lost_views
+from hammer2_cluster.storage.files.directory import shown
+from hammer2_cluster.storage.files.fsck import fsck
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.chains import at_once, dirhash
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.long_work import frozen
 from hammer2_cluster.store.api.client.operation import Turn
 from hammer2_cluster.store.api.monitoring.health import missing_snapshots
-from hammer2_cluster.store.device.device import Device, DeviceError
-from hammer2_cluster.store.device.frozen_queue import LostView, lost_views
-from hammer2_cluster.store.files.directory import shown
-from hammer2_cluster.store.files.fsck import fsck
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.disks.comparison import DataDigests, differences, files_on
-from hammer2_cluster.store.replication.resynchronization import checkpoint
-from hammer2_cluster.store.tree.chains import at_once, dirhash
-from hammer2_cluster.store.tree.volume_header import BadVolumeError
 
 _MAX_RENEWALS: Final = 4
 

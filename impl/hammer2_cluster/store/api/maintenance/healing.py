@@ -9,10 +9,13 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import CURRENT, Deadline
 from hammer2_cluster.core.interruptions import ordinary
+from hammer2_cluster.replication.errors import ClusterError, DamagedError, DivergedError, NoQuorumError, StoreError
+from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.tree.lineage import last_write
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
 from hammer2_cluster.store.api.client.long_work import await_queues, catch_up
 from hammer2_cluster.store.api.client.operation import BackgroundOperation, Operation, SharedConnection
 from hammer2_cluster.store.api.client.soft_access import merge_all
-from hammer2_cluster.store.api.errors import ClusterError, DamagedError, DivergedError, NoQuorumError, StoreError
 from hammer2_cluster.store.api.maintenance.repair import Repair
 from hammer2_cluster.store.api.maintenance.repair_schedule import RepairSchedule
 from hammer2_cluster.store.api.maintenance.soft_watch import waiting_batches
@@ -21,9 +24,6 @@ from hammer2_cluster.store.api.monitoring.node_health import Observation, Proble
 from hammer2_cluster.store.api.monitoring.roles import Roles, roles_of
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
-from hammer2_cluster.store.device.device import DeviceError
-from hammer2_cluster.store.tree.lineage import last_write
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
 from hammer2_spec.original.decision.resolve import majority
 
 _TRANSIENT_ERRORS: Final = (ClusterError, DeviceError, BadVolumeError, OSError, MemoryError, RuntimeError)

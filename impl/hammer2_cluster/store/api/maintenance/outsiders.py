@@ -2,14 +2,14 @@
 
 from contextlib import suppress
 
+from hammer2_cluster.replication.errors import NoQuorumError, StoreError
+from hammer2_cluster.replication.failure.restores import refusal, refusal_as_too_old
+from hammer2_cluster.storage.device.device import Device, DeviceError
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.images import Descent, descent_of, newest_header
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_cluster.store.api.client.connection import Connection, peek
-from hammer2_cluster.store.api.errors import NoQuorumError, StoreError
-from hammer2_cluster.store.device.device import Device, DeviceError
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.failure.restores import refusal, refusal_as_too_old
-from hammer2_cluster.store.tree.images import Descent, descent_of, newest_header
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import BadVolumeError
 
 
 def is_left_out(connection: Connection, node: int) -> bool:

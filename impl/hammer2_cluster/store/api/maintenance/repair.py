@@ -8,7 +8,24 @@ from hammer2_cluster.core import contracts
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.disks.scrub import Verified, is_damaged, recount
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
+from hammer2_cluster.replication.failure.failures import ROOT, Cause
+from hammer2_cluster.replication.outbox.member import Purpose
+from hammer2_cluster.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.runners.inline import Inline
+from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES, DeviceError
+from hammer2_cluster.storage.device.frozen_queue import lost_views
+from hammer2_cluster.storage.files import kept
+from hammer2_cluster.storage.files.directory import about, printable, shown
+from hammer2_cluster.storage.files.replicas import Replicas
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.layout import MAX_VOLUME_BYTES
+from hammer2_cluster.storage.tree.making import open_volume
+from hammer2_cluster.storage.tree.members import NOT_THERE
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.client.long_work import (
     catch_up,
@@ -20,7 +37,6 @@ from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Turn
 from hammer2_cluster.store.api.client.soft_access import ConnectedMember, merge_all
 from hammer2_cluster.store.api.client.space import compact_nodes, drop_deleted_snapshots
-from hammer2_cluster.store.api.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
 from hammer2_cluster.store.api.maintenance.audit import Audit, audit, volume_ids
 from hammer2_cluster.store.api.maintenance.outsiders import (
     holders_of,
@@ -31,23 +47,7 @@ from hammer2_cluster.store.api.maintenance.outsiders import (
 from hammer2_cluster.store.api.maintenance.reviving import RefusedError, revive
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.storage import notes
-from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, DeviceError
-from hammer2_cluster.store.device.frozen_queue import lost_views
-from hammer2_cluster.store.files import kept
-from hammer2_cluster.store.files.directory import about, printable, shown
-from hammer2_cluster.store.files.replicas import Replicas
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.disks.scrub import Verified, is_damaged, recount
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.failure.failures import ROOT, Cause
-from hammer2_cluster.store.replication.outbox.member import Purpose
-from hammer2_cluster.store.replication.resynchronization.resync import is_out_of_sync
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.layout import MAX_VOLUME_BYTES
-from hammer2_cluster.store.tree.making import open_volume
-from hammer2_cluster.store.tree.members import NOT_THERE
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
-from hammer2_spec.store.participation import Member, may_go_on_without
+from hammer2_spec.replication.participation import Member, may_go_on_without
 from hammer2_spec.vocabulary import PfsType
 
 HAS_OLDER_COPIES: Final = (

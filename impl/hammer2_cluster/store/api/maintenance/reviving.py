@@ -10,26 +10,26 @@ from dataclasses import replace
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.disks import tree_diff
+from hammer2_cluster.replication.disks.scrub import is_damaged
+from hammer2_cluster.replication.errors import DamagedError, StoreError
+from hammer2_cluster.storage.device.device import MIN_BLOCK_BYTES, Device, DeviceError
+from hammer2_cluster.storage.files.directory import with_name
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree import flush
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.enlarging import copy_to_larger
+from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET, RECEIPT_OFFSET
+from hammer2_cluster.storage.tree.making import open_volume
+from hammer2_cluster.storage.tree.promises import EPOCH_BITS, read_promise
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.diagnosis import advice_on_mounts
-from hammer2_cluster.store.api.errors import DamagedError, StoreError
 from hammer2_cluster.store.api.monitoring.health import missing_snapshots
 from hammer2_cluster.store.api.storage import notes
-from hammer2_cluster.store.device.device import MIN_BLOCK_BYTES, Device, DeviceError
-from hammer2_cluster.store.files.directory import with_name
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.disks import tree_diff
-from hammer2_cluster.store.replication.disks.scrub import is_damaged
-from hammer2_cluster.store.tree import flush
-from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.enlarging import copy_to_larger
-from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_cluster.store.tree.layout import PROMISE_OFFSET, RECEIPT_OFFSET
-from hammer2_cluster.store.tree.making import open_volume
-from hammer2_cluster.store.tree.promises import EPOCH_BITS, read_promise
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
 
 
 class RefusedError(StoreError):

@@ -5,11 +5,11 @@ from contextlib import suppress
 
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.device.device import DeviceError
-from hammer2_cluster.store.replication.outbox.batches import LOST_ID, MemberError, SoftView
-from hammer2_cluster.store.replication.outbox.member import flushed_volume
-from hammer2_cluster.store.tree.members import Members
-from hammer2_cluster.store.tree.volume_header import BadVolumeError
+from hammer2_cluster.replication.outbox.batches import LOST_ID, MemberError, SoftView
+from hammer2_cluster.replication.outbox.member import flushed_volume
+from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.tree.members import Members
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 
 
 def waiting_batches(members: Members, candidates: Collection[int]) -> frozenset[tuple[int, bytes]]:

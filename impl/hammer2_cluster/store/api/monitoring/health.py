@@ -6,29 +6,29 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import deadline, host, timing
-from hammer2_cluster.store.api.errors import DamagedError, DivergedError
+from hammer2_cluster.replication.errors import DamagedError, DivergedError
+from hammer2_cluster.replication.failure.restores import Evidence
+from hammer2_cluster.replication.local import NodeStatus, Store, labels_in
+from hammer2_cluster.replication.outbox.batches import MemberError, SoftView
+from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.files.changes import changes_since
+from hammer2_cluster.storage.files.directory import about, shown
+from hammer2_cluster.storage.files.file_data import room_on
+from hammer2_cluster.storage.files.kept import snapshots_for
+from hammer2_cluster.storage.files.pfs import LABEL, Root
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.chains import at_once, dirhash
+from hammer2_cluster.storage.tree.images import unique_id
+from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.lineage import last_write
+from hammer2_cluster.storage.tree.members import Members, members_of
+from hammer2_cluster.storage.tree.promises import read_promise
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations
 from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP, Observation, Problem, judge
 from hammer2_cluster.store.api.monitoring.roles import away_members
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
-from hammer2_cluster.store.device.device import DeviceError
-from hammer2_cluster.store.files.changes import changes_since
-from hammer2_cluster.store.files.directory import about, shown
-from hammer2_cluster.store.files.file_data import room_on
-from hammer2_cluster.store.files.kept import snapshots_for
-from hammer2_cluster.store.files.pfs import LABEL, Root
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.local import NodeStatus, Store, labels_in
-from hammer2_cluster.store.replication.failure.restores import Evidence
-from hammer2_cluster.store.replication.outbox.batches import MemberError, SoftView
-from hammer2_cluster.store.tree.chains import at_once, dirhash
-from hammer2_cluster.store.tree.images import unique_id
-from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_cluster.store.tree.lineage import last_write
-from hammer2_cluster.store.tree.members import Members, members_of
-from hammer2_cluster.store.tree.promises import read_promise
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, generations
 from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.original.semantics import REPAIRED_2, Semantics
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, PfsType

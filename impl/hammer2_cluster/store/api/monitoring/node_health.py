@@ -10,7 +10,7 @@ from enum import IntEnum, auto
 from typing import Final, NamedTuple
 
 from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.store import recovery
+from hammer2_spec.replication import recovery
 
 AWAY: Final = "a soft member that is away"
 NO_ROOM_TO_CATCH_UP: Final = "has no room to catch up: replace it with a larger size"

@@ -6,14 +6,14 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.outbox.member import flushed_volume
+from hammer2_cluster.storage.device.device import Device, DeviceError
+from hammer2_cluster.storage.files.catalog import soft_members
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.members import Members
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_cluster.store.api.storage.media import Media
-from hammer2_cluster.store.device.device import Device, DeviceError
-from hammer2_cluster.store.files.catalog import soft_members
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.replication.outbox.member import flushed_volume
-from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_cluster.store.tree.members import Members
-from hammer2_cluster.store.tree.volume_header import BadVolumeError
 
 
 class Roles(NamedTuple):

@@ -12,13 +12,8 @@ from typing import Final
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.api.errors import StoreError, TimedOutError
-from hammer2_cluster.store.api.storage import background, notes
-from hammer2_cluster.store.api.storage.addresses import NODE_FILE, cluster_of, remote_node, settings_of
-from hammer2_cluster.store.api.storage.media import Media, Opened
-from hammer2_cluster.store.api.storage.store_files import IMAGE, images
-from hammer2_cluster.store.api.storage.timed_device import TimedDevice, Timeouts, is_seconds
-from hammer2_cluster.store.device.device import (
+from hammer2_cluster.replication.errors import StoreError, TimedOutError
+from hammer2_cluster.storage.device.device import (
     BusyError,
     Device,
     DeviceError,
@@ -27,17 +22,22 @@ from hammer2_cluster.store.device.device import (
     WriteError,
     is_write_fault,
 )
-from hammer2_cluster.store.device.file import FileDevice
-from hammer2_cluster.store.device.queued import QueuedDevice, queue_of, wait_for_queues
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.device.queued import QueuedDevice, queue_of, wait_for_queues
+from hammer2_cluster.storage.tree.enlarging import enlarge_image
+from hammer2_cluster.storage.tree.images import retire_image, swap_image, swap_in
+from hammer2_cluster.storage.tree.making import make_durable
+from hammer2_cluster.storage.tree.members import Members
+from hammer2_cluster.storage.tree.old_images import OLD
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import VolumeHeader
+from hammer2_cluster.store.api.storage import background, notes
+from hammer2_cluster.store.api.storage.addresses import NODE_FILE, cluster_of, remote_node, settings_of
+from hammer2_cluster.store.api.storage.media import Media, Opened
+from hammer2_cluster.store.api.storage.store_files import IMAGE, images
+from hammer2_cluster.store.api.storage.timed_device import TimedDevice, Timeouts, is_seconds
 from hammer2_cluster.store.network.remote import Faults, RemoteNode
 from hammer2_cluster.store.network.turns import Turns
-from hammer2_cluster.store.tree.enlarging import enlarge_image
-from hammer2_cluster.store.tree.images import retire_image, swap_image, swap_in
-from hammer2_cluster.store.tree.making import make_durable
-from hammer2_cluster.store.tree.members import Members
-from hammer2_cluster.store.tree.old_images import OLD
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import VolumeHeader
 
 MAX_TIMEOUT_SECONDS: Final = 86_400
 

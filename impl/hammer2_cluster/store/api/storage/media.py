@@ -6,18 +6,18 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import never
-from hammer2_cluster.store.api.errors import StoreError
+from hammer2_cluster.replication.errors import StoreError
+from hammer2_cluster.storage.device.device import Device
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.device.memory import MemoryDevice
+from hammer2_cluster.storage.device.queued import QueuedDevice, queue_of
+from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.storage.tree.enlarging import copy_to_larger
+from hammer2_cluster.storage.tree.images import format_like
+from hammer2_cluster.storage.tree.members import Members, members_of
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_cluster.storage.tree.volume_header import VolumeHeader
 from hammer2_cluster.store.api.storage.timed_device import Timeouts
-from hammer2_cluster.store.device.device import Device
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.device.memory import MemoryDevice
-from hammer2_cluster.store.device.queued import QueuedDevice, queue_of
-from hammer2_cluster.store.tree.chains import at_once
-from hammer2_cluster.store.tree.enlarging import copy_to_larger
-from hammer2_cluster.store.tree.images import format_like
-from hammer2_cluster.store.tree.members import Members, members_of
-from hammer2_cluster.store.tree.volume import Volume
-from hammer2_cluster.store.tree.volume_header import VolumeHeader
 
 
 class Opened(NamedTuple):

@@ -13,10 +13,10 @@ from hammer2_cluster.core import timing
 from hammer2_cluster.core.deadline import always, wait_for
 from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.core.nesting import shallow
-from hammer2_cluster.store.device.device import Device, ShortageError
-from hammer2_cluster.store.device.faults import Fault, FaultyDevice, Kind
-from hammer2_cluster.store.device.file import read_small_file
-from hammer2_cluster.store.tree.layout import RESERVED_BYTES
+from hammer2_cluster.storage.device.device import Device, ShortageError
+from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
+from hammer2_cluster.storage.device.file import read_small_file
+from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
 
 FILE: Final = "failures.json"
 CAUSES: Final = "causes.json"

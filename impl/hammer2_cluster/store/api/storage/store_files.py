@@ -8,12 +8,12 @@ from typing import Final
 from hammer2_cluster.core.errors import FilesystemError
 from hammer2_cluster.core.interruptions import is_interruption, ordinary, tolerate
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.store.api.errors import StoreError
+from hammer2_cluster.replication.errors import StoreError
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.storage.device.device import BusyError, DeviceError
+from hammer2_cluster.storage.device.file import FileDevice, real_path, sync_directory
+from hammer2_cluster.storage.tree.images import unique_id
 from hammer2_cluster.store.api.storage.addresses import NODE_FILE
-from hammer2_cluster.store.device.device import BusyError, DeviceError
-from hammer2_cluster.store.device.file import FileDevice, real_path, sync_directory
-from hammer2_cluster.store.local import Store
-from hammer2_cluster.store.tree.images import unique_id
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
 

@@ -13,8 +13,8 @@ from hammer2_cluster.core.deadline import CURRENT, Deadline
 from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.device.device import Device, DeviceError, ReadError, WriteError
-from hammer2_cluster.store.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.storage.device.device import Device, DeviceError, ReadError, WriteError
+from hammer2_cluster.storage.device.queued import QueuedDevice, wait_for_queues
 
 Result = TypeVar("Result")
 

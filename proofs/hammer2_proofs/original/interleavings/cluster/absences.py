@@ -10,7 +10,7 @@ from itertools import product
 from typing import Final, NamedTuple
 
 from hammer2_cluster.reference import Phase
-from hammer2_cluster.store.replication.resynchronization.resync_worker import ATTEMPTS
+from hammer2_cluster.replication.resynchronization.resync_worker import ATTEMPTS
 from hammer2_proofs.original.interleavings.bounds import ALL_EXTRAS, MAX_STEPS, NARROWING, WITH_CUTS, Bounds
 from hammer2_proofs.original.interleavings.cluster.machine import InterleavingMachine
 from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES

@@ -7,8 +7,8 @@ from hammer2_cluster import reference
 from hammer2_cluster.reference import FILE_NAME, NodeState, NoQuorumError, NotFoundError, WouldBlockError
 from hammer2_cluster.reference.contents import elements_in, listed_name
 from hammer2_cluster.reference.inspection import disks_of
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.original.interleavings.subject import majority_of
 from hammer2_spec.vocabulary import PfsType

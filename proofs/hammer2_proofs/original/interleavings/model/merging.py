@@ -2,8 +2,8 @@
 
 from hammer2_cluster.reference import FILE_NAME
 from hammer2_proofs.original.interleavings.model.values import Batch, Version
-from hammer2_spec.store import merging
-from hammer2_spec.store.merging import Verdict, Write
+from hammer2_spec.replication import merging
+from hammer2_spec.replication.merging import Verdict, Write
 
 Outbox = tuple[Batch, ...]
 

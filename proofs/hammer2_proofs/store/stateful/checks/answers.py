@@ -8,7 +8,7 @@ Without this check, a store that refused everything would pass, because it never
 from collections.abc import Callable
 from typing import Final
 
-from hammer2_cluster.store.api.errors import (
+from hammer2_cluster.replication.errors import (
     ClusterError,
     DamagedError,
     NoSpaceError,

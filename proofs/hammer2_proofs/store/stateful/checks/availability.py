@@ -15,7 +15,7 @@ from enum import Enum
 from typing import Final
 
 from hammer2_cluster.core import timing
-from hammer2_cluster.store.api.errors import (
+from hammer2_cluster.replication.errors import (
     ClusterError,
     DamagedError,
     NoQuorumError,

@@ -7,8 +7,8 @@ overwrite is permitted on a ``worn`` node, which has corruption in arbitrary blo
 
 from typing import Final
 
-from hammer2_cluster.store.device.crash import Write
-from hammer2_cluster.store.tree.layout import NODE_OFFSET, ZONE_BYTES
+from hammer2_cluster.storage.device.crash import Write
+from hammer2_cluster.storage.tree.layout import NODE_OFFSET, ZONE_BYTES
 from hammer2_proofs.store.stateful.model import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Version
 from hammer2_proofs.store.stateful.simulator.drives import Drive

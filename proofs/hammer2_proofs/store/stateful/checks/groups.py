@@ -9,7 +9,7 @@ and only if the run ``is_calm``: all masters had space, and there was no fault.
 from collections.abc import Sequence
 from typing import Final
 
-from hammer2_cluster.store.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_proofs.store.stateful.model import Change, Promise
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.world import World

@@ -7,10 +7,10 @@ without a power loss. It also checks that the epoch which a disk has promised ne
 
 from typing import Final
 
-from hammer2_cluster.store.device.crash import Write
-from hammer2_cluster.store.tree.layout import HEADER_BYTES, HEADER_COUNT, NODE_OFFSET, PROMISE_OFFSET, header_offset
-from hammer2_cluster.store.tree.promises import promised_in
-from hammer2_cluster.store.tree.volume_header import VolumeHeader
+from hammer2_cluster.storage.device.crash import Write
+from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, NODE_OFFSET, PROMISE_OFFSET, header_offset
+from hammer2_cluster.storage.tree.promises import promised_in
+from hammer2_cluster.storage.tree.volume_header import VolumeHeader
 from hammer2_proofs.store.stateful.model import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version
 from hammer2_proofs.store.stateful.simulator.drives import Drive

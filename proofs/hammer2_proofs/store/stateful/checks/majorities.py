@@ -11,10 +11,10 @@ from itertools import combinations
 from operator import attrgetter
 from typing import Final
 
+from hammer2_cluster.replication.errors import ClusterError
+from hammer2_cluster.storage.tree.promises import EPOCH_BITS
 from hammer2_cluster.store.api.client.connection import Connection
-from hammer2_cluster.store.api.errors import ClusterError
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.tree.promises import EPOCH_BITS
 from hammer2_proofs.store.stateful.model import READ, Change, Promise
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version
 from hammer2_proofs.store.stateful.simulator.contents import Seen, read_all

@@ -10,20 +10,20 @@ from collections.abc import Callable, Collection
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.store.replication.state.actions import Action
-from hammer2_cluster.store.replication.state.control import Control
-from hammer2_cluster.store.tree.inode_data import InodeData
-from hammer2_cluster.store.tree.lineage import last_write
-from hammer2_cluster.store.tree.promises import EPOCH_BITS
+from hammer2_cluster.replication.state.actions import Action
+from hammer2_cluster.replication.state.control import Control
+from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.lineage import last_write
+from hammer2_cluster.storage.tree.promises import EPOCH_BITS
+from hammer2_proofs.replication.survival.small import shown
 from hammer2_proofs.store.stateful.model import Promise, Violation
 from hammer2_proofs.store.stateful.simulator.audit import Disk
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.store.survival.small import shown
-from hammer2_spec.store import survival as page
-from hammer2_spec.store.survival import Epoch, Tid, Write
+from hammer2_spec.replication import survival as page
+from hammer2_spec.replication.survival import Epoch, Tid, Write
 
 PROMISE: Final = Promise("the disks, acknowledgements and reads are a run of the proved protocol")
 

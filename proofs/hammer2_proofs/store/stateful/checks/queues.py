@@ -7,8 +7,8 @@ import struct
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from hammer2_cluster.store.device.crash import Write
-from hammer2_cluster.store.tree.layout import PROMISE_OFFSET, UNIT_BYTES
+from hammer2_cluster.storage.device.crash import Write
+from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET, UNIT_BYTES
 from hammer2_proofs.store.stateful.model import Promise
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.world import World

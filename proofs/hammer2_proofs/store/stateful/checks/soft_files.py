@@ -11,7 +11,7 @@ from enum import Enum, auto
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from hammer2_cluster.store.tree.lineage import last_write
+from hammer2_cluster.storage.tree.lineage import last_write
 from hammer2_proofs.store.stateful.model import Promise, shown_content
 from hammer2_proofs.store.stateful.simulator.audit import Version
 from hammer2_proofs.store.stateful.simulator.events import Rare

@@ -8,9 +8,9 @@ with it. A *checkpoint* is the partial tree that an unfinished resync has saved.
 from collections.abc import Hashable
 from typing import Final
 
-from hammer2_cluster.store.files import file_data
-from hammer2_cluster.store.files.blocks import UNDER_WAY
-from hammer2_cluster.store.tree.inode_data import InodeData
+from hammer2_cluster.storage.files import file_data
+from hammer2_cluster.storage.files.blocks import UNDER_WAY
+from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_proofs.store.stateful.model import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Block, Version
 from hammer2_proofs.store.stateful.simulator.events import Rare

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from hammer2_cluster.store.replication.state.actions import Action
-from hammer2_cluster.store.replication.state.control import Control
+from hammer2_cluster.replication.state.actions import Action
+from hammer2_cluster.replication.state.control import Control
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.points import FLUSH, Point
 from hammer2_proofs.store.stateful.simulator.world import World

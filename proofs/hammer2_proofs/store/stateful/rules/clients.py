@@ -13,13 +13,13 @@ from typing import Any, Final
 
 from hammer2_cluster.core.retry import Cancelled, RetryPolicy
 from hammer2_cluster.original.lookups import lookup_done
+from hammer2_cluster.replication.engine import Engine
+from hammer2_cluster.replication.session.sessions import LOST, Unwritten
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.simulated import Event
-from hammer2_cluster.store.files.directory import ExistsError, FilesystemError, NotFoundError, lock_again
-from hammer2_cluster.store.files.filesystem import Filesystem
-from hammer2_cluster.store.replication.engine import Engine
-from hammer2_cluster.store.replication.session.sessions import LOST, Unwritten
-from hammer2_cluster.store.tree.references import unaccounted
+from hammer2_cluster.storage.files.directory import ExistsError, FilesystemError, NotFoundError, lock_again
+from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_cluster.storage.tree.references import unaccounted
 from hammer2_proofs.store.stateful.model import Change, Model, require
 from hammer2_spec.vocabulary import Lookup
 

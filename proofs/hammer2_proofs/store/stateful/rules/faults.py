@@ -13,8 +13,8 @@ from itertools import count
 from typing import Concatenate, Final, ParamSpec, TypeVar
 
 from hammer2_cluster.core import timing
+from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.device.faults import Fault, Kind
 from hammer2_proofs.store.stateful.checks.answers import is_refused
 from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.aiming import Aim

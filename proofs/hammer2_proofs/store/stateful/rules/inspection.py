@@ -11,12 +11,12 @@ from typing import Final
 
 import hammer2_cluster
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.api.errors import ClusterError, NoSpaceError, StoreError
+from hammer2_cluster.replication.errors import ClusterError, NoSpaceError, StoreError
+from hammer2_cluster.storage.device.frozen_queue import lost_views
+from hammer2_cluster.storage.files.fsck import problems_of
 from hammer2_cluster.store.api.monitoring.health import Status
 from hammer2_cluster.store.api.opening import inspected
 from hammer2_cluster.store.api.storage.directory import Directory
-from hammer2_cluster.store.device.frozen_queue import lost_views
-from hammer2_cluster.store.files.fsck import problems_of
 from hammer2_proofs.store.stateful.checks.answers import is_refused
 from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.reads import Read

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Final
 
 import hammer2_cluster
-from hammer2_cluster.store.api.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
+from hammer2_cluster.replication.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
 from hammer2_proofs.store.stateful.checks.availability import Limit
 from hammer2_proofs.store.stateful.model import Promise
 from hammer2_proofs.store.stateful.rules.faults import Faults, unless_restored

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import host
-from hammer2_cluster.store.api.errors import DamagedError, NotFoundError
+from hammer2_cluster.replication.errors import DamagedError, NotFoundError
 from hammer2_cluster.store.api.reader import Reader
 from hammer2_proofs.store.stateful.model import Contents, require, shown_content
 from hammer2_proofs.store.stateful.rules.streams import Consumer

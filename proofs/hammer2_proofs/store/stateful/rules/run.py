@@ -9,8 +9,8 @@ from collections.abc import Callable
 from itertools import count
 from typing import Final, TypeVar
 
+from hammer2_cluster.replication.errors import ClusterError, ExistsError, NotFoundError
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import ClusterError, ExistsError, NotFoundError
 from hammer2_proofs.store.stateful.checks import Checks
 from hammer2_proofs.store.stateful.rules.aiming import Aims
 from hammer2_proofs.store.stateful.rules.streams import StreamError

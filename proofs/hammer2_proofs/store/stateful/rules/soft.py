@@ -6,8 +6,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
 
-from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import (
+from hammer2_cluster.replication.errors import (
     ClusterError,
     DamagedError,
     NoSpaceError,
@@ -15,6 +14,7 @@ from hammer2_cluster.store.api.errors import (
     StoreError,
     UnknownOutcomeError,
 )
+from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_proofs.store.stateful.checks.soft_files import Outcome
 from hammer2_proofs.store.stateful.model import Promise

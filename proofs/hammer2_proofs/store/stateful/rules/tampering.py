@@ -11,13 +11,13 @@ from operator import methodcaller
 from typing import Final
 
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.errors import DivergedError, NoQuorumError, NoSpaceError
+from hammer2_cluster.storage.tree.layout import HEADER_BYTES, NODE_OFFSET, PROMISE_OFFSET, RECEIPT_OFFSET
+from hammer2_cluster.storage.tree.lineage import read_receipt
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import DivergedError, NoQuorumError, NoSpaceError
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.tree.layout import HEADER_BYTES, NODE_OFFSET, PROMISE_OFFSET, RECEIPT_OFFSET
-from hammer2_cluster.store.tree.lineage import read_receipt
-from hammer2_cluster.store.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_proofs.store.stateful.checks.majorities import mount_cold
 from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.faults import Faults

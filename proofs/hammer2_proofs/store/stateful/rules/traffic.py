@@ -10,13 +10,13 @@ from contextlib import ExitStack, closing, suppress
 from functools import partial
 
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.errors import ClusterError
+from hammer2_cluster.storage.device.device import Device, DeviceError
+from hammer2_cluster.storage.device.frozen_queue import FrozenDevice
+from hammer2_cluster.storage.device.queued import QueuedDevice, wait_for_queues
+from hammer2_cluster.storage.tree.layout import UNIT_BYTES
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import ClusterError
-from hammer2_cluster.store.device.device import Device, DeviceError
-from hammer2_cluster.store.device.frozen_queue import FrozenDevice
-from hammer2_cluster.store.device.queued import QueuedDevice, wait_for_queues
-from hammer2_cluster.store.tree.layout import UNIT_BYTES
 from hammer2_proofs.store.stateful.checks.queues import SPARE_OFFSET, Entry
 from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.run import Run

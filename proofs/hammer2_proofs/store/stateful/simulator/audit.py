@@ -12,17 +12,17 @@ from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.store.device.device import ReadError
-from hammer2_cluster.store.files.catalog import DELETED, RECORDS
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.tree.blockref import Entry, unpack_all
-from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.check_codes import matches
-from hammer2_cluster.store.tree.freemap import RESERVED
-from hammer2_cluster.store.tree.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.store.tree.layout import PROMISE_OFFSET, RESERVED_BYTES, UNIT_BYTES, ZONE_BYTES
-from hammer2_cluster.store.tree.promises import SOFT_WRITE, promised_in
-from hammer2_cluster.store.tree.volume_header import (
+from hammer2_cluster.storage.device.device import ReadError
+from hammer2_cluster.storage.files.catalog import DELETED, RECORDS
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.blockref import Entry, unpack_all
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.check_codes import matches
+from hammer2_cluster.storage.tree.freemap import RESERVED
+from hammer2_cluster.storage.tree.inode_data import TABLE_AT, InodeData, is_direct
+from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET, RESERVED_BYTES, UNIT_BYTES, ZONE_BYTES
+from hammer2_cluster.storage.tree.promises import SOFT_WRITE, promised_in
+from hammer2_cluster.storage.tree.volume_header import (
     NOTHING_CONFIRMED,
     BadVolumeError,
     Generations,

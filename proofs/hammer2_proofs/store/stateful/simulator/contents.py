@@ -12,12 +12,12 @@ from itertools import count
 from random import Random
 from typing import Final, NamedTuple
 
+from hammer2_cluster.replication.errors import DamagedError
+from hammer2_cluster.replication.local import Store
+from hammer2_cluster.storage.files.view import View
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import DamagedError
 from hammer2_cluster.store.api.storage.media import Devices
-from hammer2_cluster.store.files.view import View
-from hammer2_cluster.store.local import Store
 from hammer2_proofs.store.stateful.model import Contents, shown_content, shown_file
 from hammer2_proofs.store.stateful.simulator.equal_crcs import with_own_crcs
 from hammer2_proofs.store.stateful.simulator.images import CHUNK_BYTES, Image

@@ -19,16 +19,16 @@ from typing import Final, TypeVar, cast
 import msgspec
 
 import hammer2_cluster
+from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.tree.images import OLD, swap_image
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, VolumeHeader
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.opening import watch
 from hammer2_cluster.store.api.storage.directory import Directory
-from hammer2_cluster.store.device.device import DeviceError
-from hammer2_cluster.store.device.file import FileDevice
 from hammer2_cluster.store.network import messages as m
 from hammer2_cluster.store.network.node import ServedNode
-from hammer2_cluster.store.tree.images import OLD, swap_image
-from hammer2_cluster.store.tree.volume_header import BadVolumeError, VolumeHeader
 from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.simulator.drives import Drive, Drives
 from hammer2_proofs.store.stateful.simulator.events import Events, Exchange

@@ -12,9 +12,9 @@ from pathlib import Path
 from random import Random
 from typing import Final
 
-from hammer2_cluster.store.device.crash import SECTOR_BYTES, Write, random_losses
-from hammer2_cluster.store.device.faults import Fault, Kind, Operation
-from hammer2_cluster.store.tree.layout import NODE_OFFSET
+from hammer2_cluster.storage.device.crash import SECTOR_BYTES, Write, random_losses
+from hammer2_cluster.storage.device.faults import Fault, Kind, Operation
+from hammer2_cluster.storage.tree.layout import NODE_OFFSET
 from hammer2_proofs.store.stateful.simulator.audit import Disk
 from hammer2_proofs.store.stateful.simulator.events import Events
 from hammer2_proofs.store.stateful.simulator.images import Image

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Final, Generic, ParamSpec
 
 import msgspec
 
-from hammer2_cluster.store.device.crash import Write
-from hammer2_cluster.store.device.faults import Fault
+from hammer2_cluster.replication.state.control import Control
+from hammer2_cluster.storage.device.crash import Write
+from hammer2_cluster.storage.device.faults import Fault
 from hammer2_cluster.store.network import messages
-from hammer2_cluster.store.replication.state.control import Control
 from hammer2_proofs.store.stateful.model import Change
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version
 from hammer2_proofs.store.stateful.simulator.scheduler import Scheduler

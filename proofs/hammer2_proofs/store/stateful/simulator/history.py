@@ -7,7 +7,7 @@ from enum import Enum, auto
 from typing import Final
 
 from hammer2_cluster.core import timing
-from hammer2_cluster.store.device.faults import Fault, Kind
+from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.store.network import messages
 from hammer2_proofs.store.stateful.simulator.audit import Version
 from hammer2_proofs.store.stateful.simulator.drives import Drive

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from hammer2_cluster.store.device.device import MAX_BLOCK_BYTES, check_block
+from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES, check_block
 
 CHUNK_BYTES: Final = MAX_BLOCK_BYTES
 """No block crosses a multiple of this."""

@@ -13,7 +13,7 @@ from functools import partial
 from queue import Empty
 from typing import Final
 
-from hammer2_cluster.store.device.device import DisconnectedError
+from hammer2_cluster.storage.device.device import DisconnectedError
 from hammer2_proofs.store.stateful.simulator.primitives import Owner, Queue
 from hammer2_proofs.store.stateful.simulator.scheduler import Scheduler
 

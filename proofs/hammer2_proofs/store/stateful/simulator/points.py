@@ -9,9 +9,8 @@ from collections.abc import Sequence
 from enum import StrEnum
 from typing import Final
 
-from hammer2_cluster.store.device.crash import Write
-from hammer2_cluster.store.network import messages
-from hammer2_cluster.store.tree.layout import (
+from hammer2_cluster.storage.device.crash import Write
+from hammer2_cluster.storage.tree.layout import (
     HEADER_BYTES,
     NODE_OFFSET,
     PROMISE_OFFSET,
@@ -19,6 +18,7 @@ from hammer2_cluster.store.tree.layout import (
     RESERVED_BYTES,
     ZONE_BYTES,
 )
+from hammer2_cluster.store.network import messages
 
 
 class Point(StrEnum):

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any, Final, cast
 
 from hammer2_cluster.core.host import Host, Link
-from hammer2_cluster.store.device.crash import SECTOR_BYTES
-from hammer2_cluster.store.tree.layout import NODE_OFFSET
+from hammer2_cluster.storage.device.crash import SECTOR_BYTES
+from hammer2_cluster.storage.tree.layout import NODE_OFFSET
 from hammer2_proofs.store.stateful.simulator import network, points, primitives
 from hammer2_proofs.store.stateful.simulator.drives import Drive, Drives
 from hammer2_proofs.store.stateful.simulator.events import Events, Rare

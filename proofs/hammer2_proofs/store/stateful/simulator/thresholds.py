@@ -14,18 +14,18 @@ from random import Random
 from types import ModuleType
 from typing import Final
 
-QUEUE_BYTES: Final = "store.device.queued.QUEUE_BYTES"
+QUEUE_BYTES: Final = "storage.device.queued.QUEUE_BYTES"
 MAX_VIEWS: Final = "store.network.views.MAX_VIEWS"
 SMALL_VALUES: Final[Mapping[str, tuple[float, ...]]] = {
-    "store.files.file_data.RUN_BLOCKS": (1, 2),
-    "store.tree.volume.WRITE_BEHIND_BYTES": (0, 1 << 16),
-    "store.replication.resynchronization.resync.CHECKPOINT_EVERY": (1, 2, 3),
-    "store.replication.disks.tree_diff.MAX_AT_ONCE": (2, 3),
+    "storage.files.file_data.RUN_BLOCKS": (1, 2),
+    "storage.tree.volume.WRITE_BEHIND_BYTES": (0, 1 << 16),
+    "replication.resynchronization.resync.CHECKPOINT_EVERY": (1, 2, 3),
+    "replication.disks.tree_diff.MAX_AT_ONCE": (2, 3),
     QUEUE_BYTES: (1 << 12, 1 << 15, 1 << 17),
-    "store.device.queued.CACHE_BYTES": (1 << 12, 1 << 17),
-    "store.device.queued.BATCH_BYTES": (1 << 12, 1 << 15),
-    "store.device.cache._MISSES_BEFORE_READ_AHEAD": (2,),
-    "store.device.frozen._MEMORY_BYTES": (1,),
+    "storage.device.queued.CACHE_BYTES": (1 << 12, 1 << 17),
+    "storage.device.queued.BATCH_BYTES": (1 << 12, 1 << 15),
+    "storage.device.cache._MISSES_BEFORE_READ_AHEAD": (2,),
+    "storage.device.frozen._MEMORY_BYTES": (1,),
     MAX_VIEWS: (3,),
     "core.timing.VIEW_SECONDS": (8.0,),
     "core.timing.LEASE_SECONDS": (1.0,),

@@ -15,10 +15,10 @@ from unittest.mock import patch
 
 from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import never
+from hammer2_cluster.replication.errors import ClusterError
+from hammer2_cluster.replication.state.actions import Action
+from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_cluster.store.api.errors import ClusterError
-from hammer2_cluster.store.replication.state.actions import Action
-from hammer2_cluster.store.replication.state.control import Control
 from hammer2_proofs.store.stateful.model import Change, Model, require
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version, newest_on
 from hammer2_proofs.store.stateful.simulator.contents import SIZE, aged_images, first_contents, first_images, records
@@ -105,7 +105,7 @@ class World:
         self.soft_node: Final = self.nodes[-1] if disks == "laptop" and slaves else None
         self.thresholds: Final = draw_thresholds(rng)
         if disks == "zoned":
-            self.thresholds["store.tree.freemap.FIRST_UNIT"] = _LAST_UNITS_OF_A_ZONE
+            self.thresholds["storage.tree.freemap.FIRST_UNIT"] = _LAST_UNITS_OF_A_ZONE
         is_crowded = rng.random() < 0.25
         if disks == "aged":
             contents = first_contents(crowded=False) | records()

@@ -11,7 +11,7 @@ from hammer2_cluster.reference import NodeState
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_proofs.original.interleavings.invariants import Situation
 from hammer2_proofs.original.interleavings.subject import Content, Target
-from hammer2_spec.store.protocol.state import Phase
+from hammer2_spec.replication.protocol.state import Phase
 
 NO_RANK = -1
 

@@ -4,7 +4,7 @@ from typing import Any, Final
 
 from hammer2_cluster.reference import FILE_NAME, Lock
 from hammer2_cluster.reference import operations as op
-from hammer2_cluster.store.tree.inode_data import DIRECTORY, TABLE_AT, InodeData
+from hammer2_cluster.storage.tree.inode_data import DIRECTORY, TABLE_AT, InodeData
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import expect
 
 FILE: Final = op.dirhash(FILE_NAME)

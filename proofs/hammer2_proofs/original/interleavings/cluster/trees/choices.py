@@ -3,8 +3,8 @@
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
-from hammer2_cluster.store.files.catalog import GIVEN_UP, MARKS, RECORDS
-from hammer2_cluster.store.tree.chains import dirhash
+from hammer2_cluster.storage.files.catalog import GIVEN_UP, MARKS, RECORDS
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_proofs.original.interleavings.cluster.trees.model import (
     BLANK,
     BLOCK_BITS,

@@ -8,9 +8,9 @@ from typing import Any, Final, NamedTuple
 
 from fastcrc import crc32
 
-from hammer2_cluster.store.files.pfs import LABEL
-from hammer2_cluster.store.tree.chains import dirhash
-from hammer2_cluster.store.tree.inode_data import DIRECTORY, OP_FLAGS_AT, REGULAR_FILE, TABLE_AT, FileId, InodeData
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.inode_data import DIRECTORY, OP_FLAGS_AT, REGULAR_FILE, TABLE_AT, FileId, InodeData
 from hammer2_spec.vocabulary import INODE_BYTES, BrefFlag, BrefType, Check, OpFlag, PfsSubtype, PfsType, enc_check
 
 Path = tuple[int, ...]

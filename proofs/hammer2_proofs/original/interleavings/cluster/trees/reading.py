@@ -16,8 +16,8 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.snapshot import CLID, FSID
 from hammer2_cluster.reference import FILE_NAME, Lock, contents, operations
 from hammer2_cluster.reference.disk import Image
-from hammer2_cluster.store.replication.outbox.marks import is_mark
-from hammer2_cluster.store.tree.inode_data import InodeData, is_direct
+from hammer2_cluster.replication.outbox.marks import is_mark
+from hammer2_cluster.storage.tree.inode_data import InodeData, is_direct
 from hammer2_proofs.original.interleavings.cluster.trees.calls import Caller
 from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT, Element, Path
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, BrefType

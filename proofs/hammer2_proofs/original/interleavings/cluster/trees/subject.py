@@ -13,7 +13,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.reference import LockState, NodeState
 from hammer2_cluster.reference.inspection import disks_of
-from hammer2_cluster.store.files.catalog import MARKS
+from hammer2_cluster.storage.files.catalog import MARKS
 from hammer2_proofs.original.interleavings.cluster.calls import require_quorum
 from hammer2_proofs.original.interleavings.cluster.subject import ReferenceSubject
 from hammer2_proofs.original.interleavings.cluster.trees.calls import make

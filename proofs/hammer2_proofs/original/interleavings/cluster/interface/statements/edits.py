@@ -18,7 +18,7 @@ from hammer2_cluster.reference import (
     WouldBlockError,
 )
 from hammer2_cluster.reference import operations as op
-from hammer2_cluster.store.tree.inode_data import OP_FLAGS_AT, TABLE_AT
+from hammer2_cluster.storage.tree.inode_data import OP_FLAGS_AT, TABLE_AT
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FILE,
     FREE_KEY,

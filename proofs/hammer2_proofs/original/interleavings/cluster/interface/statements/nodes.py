@@ -20,7 +20,7 @@ from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.cluster import MAX_MESSAGES
 from hammer2_cluster.reference.inspection import StrictCluster, disks_of, engine_of
 from hammer2_cluster.runners.node import QUEUE_LIMIT
-from hammer2_cluster.store.tree.inode_data import REGULAR_FILE
+from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FREE_KEY,
     edit,

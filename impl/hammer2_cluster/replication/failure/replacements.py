@@ -1,0 +1,103 @@
+"""The write that records a master's new disk (P11).
+
+It commits without that master. A majority then refuses any session that would fill the new disk with a version that
+contradicts the old disk's acknowledgements. The record is a hidden inode named after the disk's id, so a replaced
+disk that is put back is recognized and takes no part.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core import contracts
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.locking import unlock
+from hammer2_cluster.original.lookups import lookup_done
+from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.original.runner import Runner
+from hammer2_cluster.replication.disks import tree_diff
+from hammer2_cluster.replication.state.control import Control
+from hammer2_cluster.storage.files.directory import create_inode, lock_again, remove_key
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.content import Content
+from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, InodeData
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_spec.replication.protocol.state import Client, replacement
+from hammer2_spec.replication.protocol.writing import replacement_pending
+from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Lookup, OpFlag
+
+OLD_MEDIUM: Final = "its medium was replaced by a newer one; put that one back, or replace the node"
+_DISK_ID: Final = re.compile(rb"[0-9a-f]{32}")
+"""The name of a record."""
+
+
+class _Record(NamedTuple):
+    """The recorded disk of a node."""
+
+    tid: int
+    """The tid of the root that holds the record."""
+    medium: bytes
+
+
+class Successors:
+    """The replacement disks, according to the newest root read so far."""
+
+    def __init__(self) -> None:
+        """Start without records."""
+        self._known: Final[dict[int, _Record]] = {}
+
+    def learn(self, tid: int, media: Mapping[int, bytes]) -> None:
+        """Add the records of a root at this tid: the disk id of each replaced node."""
+        for node, disk_id in media.items():
+            record = _Record(tid, disk_id)
+            self._known[node] = max(record, self._known.get(node, record))
+
+    def has_replaced(self, volume: Volume) -> bool:
+        """Return whether another disk has replaced this one."""
+        known = self._known.get(volume.hmp)
+        return known is not None and known.medium != volume.header.volume_id
+
+
+async def recorded(root: StoredChain, content: Content = Content.FILES) -> dict[int, bytes]:
+    """Return the readable records below one node's PFS root."""
+    if content is Content.ANY_TREE:
+        return {}
+    found: dict[int, bytes] = {}
+    async with tree_diff.inode_at(root, ()) as item:
+        for node in range(MAXCLUSTER):
+            chain = await tree_diff.below(item, node, Lookup.ALWAYS)
+            if chain is None:
+                continue
+            if not chain.error and chain.bref.type == BrefType.INODE and chain.bref.key == node:
+                if disk_id := _DISK_ID.fullmatch(InodeData.read(deref(chain.data)).name):
+                    found[node] = bytes.fromhex(disk_id[0].decode())
+            root.volume.unlock(chain)
+    return found
+
+
+def is_pending(control: Control, c: int) -> bool:
+    """Return whether a client must record a replacement before any other write."""
+    return replacement_pending(control.setup, control.state, c)
+
+
+@contracts.ensure(
+    lambda control, result: all(n < control.setup.masters for n in result), "only the media of masters are recorded"
+)
+def to_record(client: Client, control: Control) -> list[int]:
+    """Return the nodes whose new disks the client's present write records."""
+    fresh = client.content & ~client.prior_content
+    return [
+        number for number, node in enumerate(control.state.nodes) if replacement(control.setup, node.media_lost) & fresh
+    ]
+
+
+async def record(on: Runner, root: Cluster, media: Mapping[int, bytes]) -> None:
+    """Store the nodes' disk ids below the PFS root. Raises UnavailableError, NoSpaceError."""
+    for node, volume_id in media.items():
+        cparent = await lock_again(on, root, 0)
+        try:
+            await remove_key(on, cparent, node)
+            inode = InodeData(type=REGULAR_FILE, name=volume_id.hex().encode(), op_flags=OpFlag.DIRECTDATA)
+            await unlock(on, await create_inode(on, cparent, deref(root.pmp), node, inode))
+        finally:
+            await lookup_done(on, cparent)

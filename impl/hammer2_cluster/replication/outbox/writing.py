@@ -1,0 +1,285 @@
+"""Change the outbox of a soft master. Each change is atomic, and leaves the node's version and its tid as they are.
+
+Nothing else may use the volume meanwhile, and it must be opened again afterwards.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import NamedTuple
+
+from hammer2_cluster.core.errors import DamagedError, NoSpaceError, NotFoundError
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.original.objects import Blockref
+from hammer2_cluster.replication.disks import tree_diff
+from hammer2_cluster.replication.outbox.batches import (
+    FIRST_BATCH,
+    LOST_ID,
+    Batch,
+    SoftView,
+    read_batches,
+    reader_of,
+)
+from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, Digest, has_stamp
+from hammer2_cluster.replication.outbox.direct import DirectMount
+from hammer2_cluster.replication.outbox.marks import NO_BATCH
+from hammer2_cluster.replication.outbox.memory import Seen
+from hammer2_cluster.replication.session.sessions import Unwritten
+from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.files.blocks import Gap
+from hammer2_cluster.storage.files.directory import with_name
+from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, must_fit, radix_for, room_on
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.files.replicas import UNNAMED, Copies, leading
+from hammer2_cluster.storage.tree import flush
+from hammer2_cluster.storage.tree.chains import UUID_BYTES, dirhash
+from hammer2_cluster.storage.tree.inode_data import DIRECTORY, REGULAR_FILE, SUPERSEDED, WHITEOUT, FileId, InodeData
+from hammer2_cluster.storage.tree.lookup import stored
+from hammer2_cluster.storage.tree.promises import EPOCH_BITS, SOFT_WRITE
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_spec.replication.merging import base_of
+from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, BrefFlag, BrefType, OpFlag, PfsSubtype, PfsType
+
+
+class NewFile(NamedTuple):
+    """The content of a soft write, as for ``Filesystem.put``."""
+
+    pieces: Iterable[bytes]
+    size: int
+    hole_bytes: int = 0
+
+
+def _space_for(data_bytes: int) -> int:
+    """Return the bytes that a file takes, with its inode and its share of the directory's tables."""
+    tail = data_bytes % BLOCK_BYTES
+    blocks = data_bytes - tail + (1 << radix_for(tail) if tail else 0)
+    return 2 * INODE_BYTES + (blocks if data_bytes > EMBEDDED_BYTES else 0)
+
+
+def _space_of(view: SoftView, file: Copies) -> int:
+    """Return the bytes that a stored write takes."""
+    blocks = at_once(view.replicas.children(file)).found.values()
+    return _space_for(0) + sum(leading(block).length for block in blocks)
+
+
+def root_of(batch: Batch) -> InodeData:
+    """Return the stored form of a batch."""
+    return InodeData(
+        pfs_subtype=PfsSubtype.SNAPSHOT if batch.is_sealed else PfsSubtype.NONE,
+        type=DIRECTORY,
+        op_flags=OpFlag.PFSROOT,
+        size=batch.space,
+        pfs_nmasters=1,
+        pfs_type=PfsType.SOFT_MASTER,
+        pfs_clid=FIRST_BATCH if batch.parent == NO_BATCH else batch.parent or bytes(UUID_BYTES),
+        pfs_fsid=batch.id,
+        origin=FileId(batch.began_at, batch.followed_tid),
+        name=b"soft writes",
+    )
+
+
+def _next_key(batches: Sequence[Batch]) -> int:
+    return 1 + max((batch.key for batch in batches if batch.key != dirhash(LABEL)), default=0)
+
+
+async def _add_root(volume: Volume, key: int, inode: InodeData, tid: int, block: bytes = bytes(INODE_BYTES)) -> None:
+    """Put the root of a batch into the super-root in memory, with the table of ``block``. Raises DeviceError."""
+    async with tree_diff.inode_at(deref(volume.super_root), ()) as item:
+        if (chain := await tree_diff.below(item, key)) is None:
+            chain = await tree_diff.new_element(item, None, Blockref(BrefType.INODE, key=key), INODE_BYTES)
+            deref(chain.data)[:] = block
+            inode.write(deref(chain.data))
+            chain.bref.mirror_tid = tid
+            chain.bref.flags |= BrefFlag.PFSROOT
+        volume.unlock(chain)
+
+
+async def keep_released_writes(volume: Volume) -> bool:
+    """Give a live tree with soft writes a root of its own in memory, and return whether it needed one.
+
+    Call it before anything replaces that tree. The two roots share all blocks. Raises DeviceError, UnavailableError.
+    """
+    replicas = reader_of(volume)
+    batches = await read_batches(replicas, volume)
+    if not batches or (live := batches[-1]).key != dirhash(LABEL):
+        return False
+    inode = root_of(live)
+    await _add_root(volume, _next_key(batches), inode, leading(live.root).mirror_tid, await replicas.inode(live.root))
+    return True
+
+
+async def rewrite_corrected_roots(volume: Volume, view: SoftView) -> None:
+    """Store the roots in which the reader has undone a flipped bit, so that they can change. Raises DeviceError."""
+    for batch in view.batches if volume.has_bad_check_code else ():
+        if (content := await view.replicas.content(batch.root)) and (await volume.read(leading(batch.root)))[1]:
+            await volume.device.write(leading(batch.root).offset, content)
+
+
+async def _sync(volume: Volume) -> None:
+    """Make the changes durable. Raises FullError, Unwritten."""
+    try:
+        await flush.sync_beside(volume)
+    except DeviceError as error:
+        if error is volume.refused:  # the freemap's refusal comes before the header
+            raise
+        raise Unwritten(f"unknown outcome, the change may still take effect: {with_name(volume.name, error)}") from None
+
+
+def _tid_for(volume: Volume) -> int:
+    """Return a tid that no other write has, so that no repair takes one file for another."""
+    return volume.hmp << EPOCH_BITS | SOFT_WRITE | volume.header.generation
+
+
+def _new_batch(view: SoftView, batch_id: bytes) -> Batch:
+    previous = view.ids[-1] if view.batches else view.mark and view.mark.batch_id
+    parent = None if previous == LOST_ID else previous
+    return Batch(_next_key(view.batches), {}, batch_id, is_sealed=False, space=0, parent=parent, began_at=view.tid)
+
+
+def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, batch_id: bytes, seen: Seen) -> int:
+    """Store a file in the open batch, or with None its removal. The batch gets a new id. Return the write's tid.
+
+    Raises NoSpaceError, DeviceError, UnavailableError, Unwritten, or an error of the content.
+    """
+    holder, replaced = next(view.writes_to(name), (None, None))
+    old_inode = view.inode_of(replaced or {})
+    shown = view.digest_of(name)
+    base = base_of(name, seen, shown)
+    if shown not in (base, UNREADABLE) and _shows_stamp(view, name, base):
+        base = shown  # a digest also fits the same content in other blocks, and every release can merge it
+    if holder is not None and old_inode is None and shown == NO_FILE:
+        base = NO_FILE  # the write that created the file is lost
+    elif file is None and base == NO_FILE:
+        base = UNREADABLE  # the file has appeared since, so the merge must report that it stays
+    if old_inode is not None and base != shown:
+        replaced = old_inode = None  # another writer's, so both are merged
+    batch = view.open_batch
+    if batch is None or (batch == holder and replaced is None):
+        batch = _new_batch(view, batch_id)
+    if batch == holder and old_inode is not None:
+        base = old_inode.pfs_clid
+    content = file or NewFile([], 0)
+    space = _space_for(content.size - content.hole_bytes)
+    freed = 0 if replaced is None else _space_of(view, replaced)
+    takes_back = file is None and holder is not None
+    if not takes_back:  # that must always be possible, because the write may block the merge
+        _require_space(volume, space, sum(batch.space for batch in view.pending) + space - freed, freed)
+
+    async def store() -> bytes:
+        total = space + max(0, batch.space - (freed if batch == holder else 0))
+        root = root_of(batch._replace(id=batch_id, space=total))
+        await _add_root(volume, batch.key, root, tid=0)
+        files = await DirectMount.of(volume, batch.key, root)
+        if replaced is not None and batch == holder:
+            await files.replace_entry(leading(replaced).key)  # a put would have to read the inode, which may be damaged
+        elif replaced is not None and holder is not None:
+            smaller = holder._replace(space=max(1, holder.space - freed))
+            await _replace_entries(volume, smaller, {leading(replaced).key: old_inode and _superseded(old_inode, base)})
+        digest = Digest()
+        await files.put(name, digest.passing(content.pieces), content.size, content.hole_bytes)
+        written = NO_FILE if file is None else digest.finish()
+        await files.annotate(name, WHITEOUT if file is None else REGULAR_FILE, base, written)
+        await files.set_root(root)
+        await files.write_blocks(tid)
+        await _sync(volume)
+        return written
+
+    tid = _tid_for(volume)
+    seen[name] = at_once(store())
+    return tid
+
+
+def _shows_stamp(view: SoftView, name: bytes, base: bytes) -> bool:
+    with suppress(NotFoundError, DamagedError):
+        return at_once(has_stamp(view.replicas, view.find(name), base))
+    return False
+
+
+def _superseded(inode: InodeData, digest: bytes) -> InodeData:
+    """Return a sealed write without its content. Its digests stay: only the quorum knows whether it was merged."""
+    if inode.type == WHITEOUT:
+        return inode
+    return replace(inode, type=SUPERSEDED, op_flags=OpFlag.DIRECTDATA, size=0, pfs_fsid=digest)
+
+
+def free_released_writes(volume: Volume, view: SoftView) -> None:
+    """Free the replaced writes that 0.6.0 has kept, so that the node can follow. Raises DeviceError, Unwritten."""
+    next_bases: dict[bytes, bytes] = {}
+    for batch in reversed(view.batches) if any(batch.parent is None for batch in view.batches[:-1]) else ():
+        entries = {}
+        for name, _, file in view.writes_in(batch):
+            if (inode := view.inode_of(file)) is not None:
+                if inode.size and name in next_bases and next_bases[name] == view.hash_of(file):
+                    entries[leading(file).key] = _superseded(inode, next_bases[name])
+                next_bases[name] = inode.pfs_clid
+        if entries:
+            at_once(_replace_entries(volume, batch, entries))
+            at_once(_sync(volume))
+
+
+async def _replace_entries(volume: Volume, batch: Batch, entries: Mapping[int, InodeData | None]) -> None:
+    files = await DirectMount.of(volume, batch.key, root_of(batch))
+    for key, inode in entries.items():
+        await files.replace_entry(key, inode)
+    await files.set_root(root_of(batch))
+    await files.write_blocks(max(_tid_for(volume), leading(batch.root).mirror_tid))  # a release's may be higher
+
+
+def give_up(volume: Volume, view: SoftView, name: bytes, new_id: Callable[[], bytes]) -> bool:
+    """Remove the lost inode, table or batch that is listed under a made-up name. Return whether there is one.
+
+    Raises DeviceError, Unwritten.
+    """
+
+    async def remove(batch: Batch, first: int, last: int) -> None:
+        if await view.replicas.content(batch.root) is None:
+            await _empty(volume, batch._replace(id=new_id()) if batch.id == LOST_ID else batch)
+        else:
+            async with tree_diff.inode_at(deref(volume.super_root), (batch.key,)) as item:
+                await tree_diff.prune(stored(item), [Gap(first, last, view.node, 0)])
+        await _sync(volume)
+
+    for batch in view.pending if name.startswith(UNNAMED) else ():
+        for entry_name, keys, file in view.writes_in(batch):
+            if entry_name == name and view.inode_of(file) is None:
+                at_once(remove(batch, *keys))
+                return True
+    return False
+
+
+def _require_space(volume: Volume, space: int, merged_space: int, freed: int) -> None:
+    """Raise NoSpaceError unless a write fits, and the node can then also take the merged copy of all its writes."""
+    try:
+        must_fit(volume, space + max(0, merged_space - freed))
+    except NoSpaceError:
+        if space + merged_space - freed <= room_on(volume):
+            raise
+        left = max(0, room_on(volume) + freed - (merged_space - space)) // 2
+        raise NoSpaceError(
+            f"{volume.name}: no room for {space} bytes: {left} are left for soft writes, "
+            "which need their space a second time when they are merged"
+        ) from None
+
+
+async def seal(volume: Volume, batch: Batch, *, is_sealed: bool = True) -> None:
+    """Let later writes begin a new batch, or undo that. Raises DeviceError, Unwritten."""
+    await tree_diff.edit_root(volume, batch.key, root_of(batch._replace(is_sealed=is_sealed)))
+    await _sync(volume)
+
+
+async def _empty(volume: Volume, batch: Batch) -> None:
+    await tree_diff.remove(deref(volume.super_root), (), batch.key)
+    await _add_root(volume, batch.key, root_of(batch._replace(is_sealed=True, space=0, followed_tid=0)), tid=0)
+
+
+async def drop(volume: Volume, batches: Sequence[Batch], *, leaves_id: bool) -> None:
+    """Remove merged batches. Raises DeviceError, Unwritten.
+
+    leaves_id: keep the last one without its writes, so that the mark still covers it. No older mark fits it.
+    """
+    for batch in batches:
+        await tree_diff.remove(deref(volume.super_root), (), batch.key)
+    if leaves_id:
+        await _empty(volume, batches[-1]._replace(parent=batches[-1].id))
+    await _sync(volume)

@@ -1,0 +1,274 @@
+"""The version that a pass replaces on its target. Its blocks are used again, and its files are kept if they must be."""
+
+from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.objects import Blockref
+from hammer2_cluster.replication.disks import tree_diff
+from hammer2_cluster.replication.failure.restores import refusal, refusal_as_too_old
+from hammer2_cluster.replication.outbox import restores
+from hammer2_cluster.replication.outbox.batches import Batch, read_batches
+from hammer2_cluster.replication.outbox.marks import Mark, read_mark
+from hammer2_cluster.replication.outbox.writing import root_of
+from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
+from hammer2_cluster.replication.resynchronization.sources import Sources
+from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
+from hammer2_cluster.storage.files import kept
+from hammer2_cluster.storage.files.blocks import Block, Gap, below, identity, super_root_entry
+from hammer2_cluster.storage.files.catalog import Snapshot, read_catalog
+from hammer2_cluster.storage.files.directory import shown
+from hammer2_cluster.storage.files.filesystem import MAX_SNAPSHOTS
+from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
+from hammer2_cluster.storage.tree.ancestry import History
+from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.inode_data import NAME_MAX, FileId
+from hammer2_cluster.storage.tree.lineage import read_receipt
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefFlag, BrefType
+
+
+class _OwnedBlock(NamedTuple):
+    """A data block, and the file that has it."""
+
+    file: FileId | None
+    entry: Entry
+
+
+class _Merges(NamedTuple):
+    """The records of a soft member's merges. The batches are read only if the marks differ."""
+
+    batches: Sequence[Batch] = ()
+    own: Mark | None = None
+    quorum: Mark | None = None
+
+
+class OldVersion:
+    """The flushed version of the target, for one pass.
+
+    That version stays on the disk until the flush that ends the pass, which counts the new references before it
+    releases the old ones.
+    """
+
+    def __init__(self, steps: NodeSteps, files: Mapping[int, Copies]) -> None:
+        """Prepare to compare it with the sources' ``files``."""
+        self._steps: Final = steps
+        self._files: Final = files
+        self._replicas: Final = Replicas(self._read)
+        self._unclaimed: dict[Hashable, list[_OwnedBlock]] | None = None
+        """The data blocks of the changed files, by identity."""
+        self._is_settled = False
+        """Whether this pass has kept the version, or has found nothing in it to keep."""
+
+    async def claim(
+        self, file: FileId | None, wanted: Entry, content: Callable[[], Awaitable[bytes | None]]
+    ) -> Entry | None:
+        """Return the target's intact copy of a data block, so that it is neither copied nor stored twice.
+
+        A block of the same file is the wanted one. Any other must have the same bytes as ``content`` gives, which
+        finds the files without an id, and those that a release up to 0.5.0 has renamed. Raises Interrupted.
+        """
+        if wanted.type != BrefType.DATA or wanted.mirror_tid > self._steps.root.bref.mirror_tid:
+            return None
+        if self._unclaimed is None:
+            self._unclaimed = await self._blocks_of_changed_files()
+        candidates = self._unclaimed.get(identity(wanted), [])
+        own = [candidate for candidate in candidates if file is not None and candidate.file == file]
+        for candidate in own or candidates:
+            block = await self._read(self._steps.target, candidate.entry)
+            if block.is_good and (own or block.data == await content()):
+                candidates.remove(candidate)  # the freemap counts one reference from each tree
+                return wanted._replace(data_off=candidate.entry.data_off)
+        return None
+
+    async def _blocks_of_changed_files(self) -> dict[Hashable, list[_OwnedBlock]]:
+        blocks: dict[Hashable, list[_OwnedBlock]] = {}
+
+        async def collect(copies: Copies, file: FileId | None) -> None:
+            entry = leading(copies)
+            if entry.type == BrefType.DATA:
+                blocks.setdefault(identity(entry), []).append(_OwnedBlock(file, entry))
+                return
+            file = await self._replicas.id_of(copies)
+            for child in (await self._replicas.children(copies)).found.values():
+                await collect(child, file)
+
+        for element in await self._changed_files():
+            await collect(element, None)
+        return blocks
+
+    async def _changed_files(self) -> list[Copies]:
+        """Return the files that the new version replaces or lacks."""
+        if (root := await self._root()) is None:
+            return []
+        return [*kept.changed_files((await self._replicas.children(root)).found, self._files).values()]
+
+    async def _roots(self) -> dict[int, Copies]:
+        return await self._replicas.roots({self._steps.target: super_root_entry(self._steps.root.volume)})
+
+    async def _root(self) -> Copies | None:
+        return (await self._roots()).get(self._steps.root.bref.key)
+
+    async def has_lost(self, gap: Gap) -> bool:
+        """Return whether a range of the directory is unreadable in this version too."""
+        if (root := await self._root()) is None:
+            return False
+        own_gaps = (await below(self._read, self._steps.target, leading(root), gap.first, gap.last)).gaps
+        return any(own.first <= gap.first and gap.last <= own.last and own.tid >= gap.tid for own in own_gaps)
+
+    async def keep(self) -> None:
+        """Keep this version as a snapshot, if the pass would destroy a readable file. Raises Interrupted.
+
+        Call it before a part of the new version is given up. Any changed file may be an earlier state of that part,
+        and the last that can be read. The snapshot becomes durable with the next checkpoint or with the new version.
+        """
+        if not self._is_settled and await kept.has_whole_file(self._replicas, await self._changed_files()):
+            await self._add_snapshots()
+        self._is_settled = True
+
+    async def keep_given_up_files(self) -> None:
+        """Keep this version if it may have files that were removed because no node could read them."""
+        if kept.has_given_up_entries(self._files, self._steps.root.bref.mirror_tid):
+            removed = [file for file in await self._changed_files() if leading(file).key not in self._files]
+            if await kept.has_whole_file(self._replicas, removed):
+                await self.keep()
+
+    async def is_stray(self, sources: Sources, live: Copies) -> bool:
+        """Return whether a soft member may have writes that the sources have forgotten. Raises Interrupted."""
+        return await self._has_diverged(sources, live) or restores.is_stray(*await self._merges(sources, live))
+
+    async def _has_diverged(self, sources: Sources, live: Copies) -> bool:
+        new, held = await self._histories(sources, live)
+        return new.lacks_by_ancestry(self._steps.target, held)
+
+    async def _histories(self, sources: Sources, live: Copies) -> tuple[History, History]:
+        """Return the history of the new version, and that of this one."""
+        root = self._steps.root
+        receipt = await self._steps.at_target(partial(read_receipt, root.volume))
+        new = History(leading(live).mirror_tid, False, sources.lineage, None, sources.ancestry)
+        return new, History.of(root.volume.header, root.bref.mirror_tid, receipt)
+
+    async def _merges(self, sources: Sources, live: Copies) -> _Merges:
+        steps = self._steps
+        if (root := await self._root()) is None or (own := await read_mark(self._replicas, root, steps.target)) is None:
+            return _Merges()
+        mark = await read_mark(sources.replicas(), live, steps.target)
+        if mark is None or mark.batch_id == own.batch_id:
+            return _Merges()
+        batches = []
+        with suppress(DamagedError):
+            batches = await read_batches(self._replicas, steps.root.volume)
+        return _Merges(batches, own, mark)
+
+    async def keep_if_restored(self, sources: Sources, live: Copies) -> None:
+        """Keep a soft master's files and snapshots if the sources' mark does not fit its own.
+
+        Raises Interrupted, or DivergedError if the pass would erase a part of another history.
+        """
+        steps = self._steps
+        batches, own, mark = await self._merges(sources, live)
+        new, held = await self._histories(sources, live)
+        has_diverged = new.lacks_by_ancestry(steps.target, held)
+        if restores.is_stray(batches, own, mark):
+            forgotten = await self._forgotten_snapshots(sources, live)
+            if has_diverged or forgotten or await kept.has_whole_file(self._replicas, await self._changed_files()):
+                labels = ", ".join(map(shown, await self._add_snapshots(forgotten)))
+                restores.RESTORE_LOG.warning(
+                    "node %d: %s; these snapshots keep its files, on that node alone: %s",
+                    steps.target,
+                    restores.RESTORED,
+                    labels,
+                )
+        elif new.cannot_tell(steps.target, held):
+            raise refusal_as_too_old(steps.target)
+        elif has_diverged:
+            raise refusal(steps.target, f"are not in the history of node {sources.primary}")
+        # A batch of 0.6.0 has no parent. The own mark stands in for that, and this pass replaces it.
+        for batch in batches[:1] if restores.is_restored(batches, own, mark) else ():
+            if batch.parent is None and await self._replicas.content(batch.root):
+                inode = root_of(batch._replace(parent=deref(own).batch_id))
+                await steps.at(steps.target, partial(tree_diff.edit_root, steps.root.volume, batch.key, inode))
+
+    async def _forgotten_snapshots(self, sources: Sources, live: Copies) -> list[Snapshot]:
+        """Return the target's snapshots that the new version lacks. Raises DivergedError if one cannot be kept."""
+        target = self._steps.target
+        roots = await self._roots()
+        own = await read_catalog(self._replicas, roots[self._steps.root.bref.key], roots)
+        held = {key: snapshot for key, snapshot in own.snapshots.items() if key in roots}
+        if not held:
+            return []
+        new = await read_catalog(sources.replicas(), live, await sources.pin_all())
+        forgotten = []
+        for key, snapshot in held.items():
+            was_kept = key in own.uncataloged and snapshot.label.startswith(kept.PREFIX)  # only a deletion ends it
+            if target in new.obsolete.get(key, {}) and not was_kept:
+                if not snapshot.copies:
+                    raise refusal(
+                        target, f"it cannot keep, because it cannot read the snapshot {shown(snapshot.label)}"
+                    )
+                forgotten.append(snapshot)
+        return forgotten
+
+    def _free_label(self, tids: Mapping[int, int], root: Entry, suffix: bytes) -> bytes:
+        """Return a label that no other snapshot has, and that was never deleted. ``tids``: of the roots, by key."""
+        wanted = b"%s%d%s" % (kept.PREFIX, self._steps.root.bref.mirror_tid, suffix)
+        ending = b""
+        while True:
+            label = wanted[: NAME_MAX - len(ending)] + ending
+            key = dirhash(label)
+            if key & ~DIRHASH_VISIBLE not in self._files and tids.get(key, root.mirror_tid) == root.mirror_tid:
+                return label
+            ending += b"+"
+
+    async def _add_snapshots(self, forgotten: Sequence[Snapshot] = ()) -> list[bytes]:
+        """Keep the live tree and these snapshots under new labels, and return those."""
+        roots = await self._roots()
+        tids = {key: leading(root).mirror_tid for key, root in roots.items()}
+        by_suffix = {b"": roots[self._steps.root.bref.key]} | {b"-" + label: root for label, root in forgotten}
+        by_label = {}
+        for suffix, root in by_suffix.items():
+            label = self._free_label(tids, leading(root), suffix)
+            tids[dirhash(label)] = leading(root).mirror_tid
+            by_label[label] = root
+        if len(tids) - 1 > MAX_SNAPSHOTS:
+            if forgotten:
+                raise refusal(self._steps.target, "it cannot keep, because it would have too many snapshots")
+            raise Interrupted("it must keep its files in a snapshot, because some are lost; delete another snapshot")
+        for label, root in by_label.items():
+            await self._add_root(label, root)
+        return [*by_label]
+
+    async def _add_root(self, label: bytes, root: Copies) -> None:
+        steps = self._steps
+        tid = leading(root).mirror_tid
+        content = kept.as_snapshot(await self._replicas.inode(root), label)
+        bref = Blockref(BrefType.INODE, key=dirhash(label))
+
+        async def add() -> None:
+            steps.require_active_pass()
+            volume = steps.root.volume
+            async with tree_diff.inode_at(deref(volume.super_root), ()) as item:
+                if (chain := await tree_diff.below(item, bref.key)) is None:
+                    chain = await tree_diff.new_element(item, None, bref, INODE_BYTES)
+                    deref(chain.data)[:] = content
+                    chain.bref.mirror_tid = tid
+                    chain.bref.flags |= BrefFlag.PFSROOT
+                volume.unlock(chain)
+
+        await steps.at(steps.target, add)
+
+    async def _read(self, _node: int, entry: Entry) -> Block:
+        return await self._steps.at_target(partial(self._read_at_target, entry))
+
+    async def _read_at_target(self, entry: Entry) -> Block:
+        """Damage needs no note and no repair, because the pass replaces the old version."""
+        try:
+            data, error = await self._steps.root.volume.read(entry)
+        except DisconnectedError:
+            raise
+        except ReadError:
+            return Block(b"", False)
+        return Block(bytes(data), not error)

@@ -1,0 +1,90 @@
+"""Choose the snapshots that a pass copies to its target or removes from it. ``snapshot_copy`` does the writing."""
+
+from contextlib import suppress
+from functools import partial
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
+from hammer2_cluster.replication.resynchronization.reclaim import Reclaimer
+from hammer2_cluster.replication.resynchronization.sameness import Names
+from hammer2_cluster.replication.resynchronization.snapshot_copy import SnapshotCopy
+from hammer2_cluster.replication.resynchronization.sources import Sources
+from hammer2_cluster.storage.device.device import ReadError
+from hammer2_cluster.storage.files.catalog import Catalog, Snapshot, read_catalog
+from hammer2_cluster.storage.files.directory import DamagedError, shown
+from hammer2_cluster.storage.files.kept import snapshots_for
+from hammer2_cluster.storage.files.replicas import Copies, leading, with_lenders
+from hammer2_cluster.storage.tree import flush
+from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.content import Content
+from hammer2_cluster.storage.tree.volume import entries_in
+
+
+async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaimer, live: Copies) -> SnapshotCopy:
+    """Stage the snapshots that the target lacks or holds damaged, after the live tree's copy. Raises Interrupted."""
+    is_a_store = steps.chains.content is Content.FILES
+    target = steps.target
+    sources.outage = ""  # the copy of the live tree has got past any earlier one
+    roots = await sources.pin_all()
+    live = with_lenders(live, roots.get(leading(live).key, {}))
+    copy = SnapshotCopy(sources.replicas(), steps.root.volume, steps.at_target, steps.chains.content)
+    catalog = await _catalog_of(steps, sources, live, roots)
+    if sources.committed_tid or not is_a_store:
+        copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if target in copies)
+
+    due = await snapshots_for(target, sources.replicas(), live, catalog)
+    wanted = [snapshot for snapshot in due if await _is_needed(steps, snapshot, copy)]
+    if wanted and reclaimer.may_drop_snapshots and not reclaimer.has_space:
+        wanted = await reclaimer.indispensable(wanted)
+    if wanted:
+        flushed = await steps.at_target(partial(_flush_below, steps, leading(live).mirror_tid))
+        for entry in (*flushed, *(copies[target] for copies in roots.values() if target in copies)):
+            await copy.share(entry)
+    for snapshot in wanted:
+        with suppress(DamagedError):  # the loss stays local: the catalog goes on naming the snapshot
+            if is_a_store:
+                await copy.stage(with_lenders(snapshot.copies, live), steps.pmp.pfs_types[target])
+            else:
+                await copy.stage(snapshot.copies)
+
+    missing = [snapshot for snapshot in catalog.snapshots.values() if not snapshot.copies]
+    if copy.is_incomplete or missing:
+        sources.require_no_outage()
+    if missing and steps.control.state.nodes[target].blank and not sources.include_a_majority():
+        raise Interrupted(f"no node present has the snapshot {shown(missing[0].label)}; reconnect the masters")
+    return copy
+
+
+async def _catalog_of(steps: NodeSteps, sources: Sources, live: Copies, roots: dict[int, Copies]) -> Catalog:
+    """Return the snapshots of the copied version. Without the store's records, the primary source has exactly those."""
+    if steps.chains.content is Content.FILES:
+        return await read_catalog(sources.replicas(), live, roots)
+    names = Names(sources.replicas(), steps.chains.content)
+    catalog = Catalog({}, {}, set(), set())
+    for key in sorted(roots.keys() - {leading(live).key}):
+        wanted = {node: root for node, root in roots[key].items() if node == sources.primary}
+        present = {node: root for node, root in roots[key].items() if node == steps.target}
+        if wanted and present and await names.of(wanted) == await names.of(present):
+            wanted |= present
+        else:
+            catalog.obsolete[key] = present
+        if wanted:
+            catalog.snapshots[key] = Snapshot(b"%#x" % key, wanted)
+    return catalog
+
+
+async def _is_needed(steps: NodeSteps, snapshot: Snapshot, copy: SnapshotCopy) -> bool:
+    """Return whether the target lacks a snapshot that a source has, or holds it damaged."""
+    present = snapshot.copies.get(steps.target)
+    if present is not None and present.mirror_tid == leading(snapshot.copies).mirror_tid:
+        return steps.target in steps.failures.unreadable and not await copy.share(present)
+    return bool(snapshot.copies)
+
+
+async def _flush_below(steps: NodeSteps, tid: int) -> list[Entry]:
+    """Write the copied tree except for its root, and return the root's table. Runs at the target."""
+    root = steps.root
+    await flush.flush(root, tid, only_below=True)
+    if root.volume.failed is not None or root.error:
+        raise root.volume.failed or ReadError("its root cannot be read")
+    return entries_in(root.bref.type, deref(root.content))

@@ -1,0 +1,183 @@
+"""Open a session: steps 1 and 2 of the protocol, elect and recover."""
+
+from collections.abc import Collection
+from functools import partial
+from typing import Final
+
+from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.original.runner import wait_for
+from hammer2_cluster.replication.failure.failures import Cause
+from hammer2_cluster.replication.session import flushing
+from hammer2_cluster.replication.session.planning import Plan, Planner
+from hammer2_cluster.replication.session.session_context import SessionContext
+from hammer2_cluster.replication.state.actions import Action
+from hammer2_cluster.storage.device.device import WriteError
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.ancestry import Present, after_restamp
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.lock_order import to_be_flushed
+from hammer2_cluster.storage.tree.promises import write_promise
+from hammer2_spec.replication.protocol.state import majority
+from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
+
+
+class Opener:
+    """The phases of opening a session. Each raises QuorumLostError if too few masters take part.
+
+    Any two majorities share a master, so the highest version that a majority reports with its promises contains every
+    acknowledged write. That version may itself be on one master only. Restamping commits it in the new epoch, so that
+    no later session can prefer another.
+    """
+
+    def __init__(self, context: SessionContext) -> None:
+        self._context: Final = context
+
+    async def elect(self) -> None:
+        """Wait for a majority of the masters, and choose an epoch above their promises."""
+        context = self._context
+        context.on.join(range(context.root.nchains))
+        if not self._has_enough_masters():
+            context.failures.another_chance()
+        with context.on.at_most(context.grace):
+            await context.on.wait(partial(context.holds_or_is_hopeless, self._has_enough_masters), "a quorum")
+        if self._choose_epoch():
+            return
+        if not (self._end_a_lost_session() and self._choose_epoch()):
+            raise QuorumLostError("too few masters are connected")
+
+    def _has_enough_masters(self) -> bool:
+        context = self._context
+        voters = [
+            node
+            for node, item in enumerate(context.root.array[: context.control.setup.masters])
+            if item.chain is not None
+            and not context.on.has_news_of(node)
+            and not context.control.state.nodes[node].blank
+        ]
+        return len(voters) >= majority(context.control.setup)
+
+    def _choose_epoch(self) -> bool:
+        client = self._context.number
+        return self._context.control.take_first((Action.ELECT, client), (Action.PREEMPT, client)) is not None
+
+    def _end_a_lost_session(self) -> bool:
+        """End another client's lost session to free its epoch's rank, as ranks are scarce. Return whether one ended."""
+        control = self._context.control
+        others = (client for client in range(len(control.state.clients)) if client != self._context.number)
+        return any(control.attempt(Action.GIVE_UP, client) for client in others)
+
+    async def plan(self) -> Plan:
+        """Choose the version to adopt. Nothing is written if that fails."""
+        try:
+            return await Planner(self._context).plan()
+        except QuorumLostError:
+            self._context.end()
+            raise
+
+    async def collect_promises(self, plan: Plan) -> None:
+        """Get the epoch promised by a majority, and adopt the highest version reported. Also raises DivergedError."""
+        context = self._context
+        promise = partial(self._promise, context.client.epoch)
+        voters = [node for node in range(context.root.nchains) if node not in plan.outvoted]
+        with context.on.at_most(context.recovery_ticks):  # a node may have a write to flush first
+            await wait_for(
+                context.on.ask(context.root, promise, slots=voters, until=partial(self._has_enough_promises, plan))
+            )
+        if not context.may(Action.WIN) and not context.on.is_past_deadline():  # the late nodes had time to answer
+            for node in context.root.late():
+                context.failures.disconnected(node, Cause.STALL)  # it may answer after a remount
+        highest_tid = context.client.prior_tid
+        if context.may(Action.WIN) and highest_tid < context.failures.evidence.committed:
+            context.end()
+            context.failures.evidence.require(highest_tid)
+        await self._take_or_end(Action.WIN, "too few masters promise")
+
+    async def _promise(self, epoch: int, node: int) -> None:
+        """Promise an epoch durably. Runs at the node."""
+        context = self._context
+
+        def is_asked_for() -> bool:
+            """A late promise must not count for a later epoch."""
+            return context.client.epoch == epoch
+
+        volume = context.root_on(node).volume
+        async with volume.promising():
+            if node >= context.control.setup.masters or not (is_asked_for() and context.may(Action.PROMISE, node)):
+                return
+            if not volume.is_settled:  # a later mount could adopt a version that the promise does not report
+                context.failures.disconnected(node, Cause.WRITE)
+                return
+            try:
+                await write_promise(volume.device, epoch)
+            except WriteError as error:  # the disk's promise is now unknown
+                volume.fail(error)
+                context.failures.disconnected(node, Cause.WRITE)
+            else:
+                context.control.attempt(Action.PROMISE, context.number, node, when=is_asked_for)
+
+    def _has_enough_promises(self, plan: Plan, _answered: Collection[int]) -> bool:
+        """Wait beyond a majority for the master with the chosen version: the majority may include a restored image."""
+        context = self._context
+        return context.may(Action.WIN) and context.client.prior_tid >= min(plan.tid, context.failures.evidence.newest)
+
+    async def restamp(self) -> None:
+        """Commit the adopted version as the first of the new epoch.
+
+        A node that is not restamped before the session serves needs a resync, even an empty one. If too few nodes have
+        the version, wait for a copy of it or for more nodes.
+        """
+        context = self._context
+        on = context.on
+        restamp_node = partial(
+            self._restamp_node, context.client.prior_tid, context.client.tid, context.failures.present()
+        )
+        with on.at_most(context.recovery_ticks):
+            while True:
+                with on.at_most(on.spare(context.grace)):
+                    await wait_for(on.ask(context.root, restamp_node))
+                if context.is_majority_reachable():  # nodes with part of an unfinished write are being remounted
+                    with on.at_most(context.grace):
+                        await on.wait(lambda: not context.may(Action.GIVE_UP), "nodes that come back")
+                await on.wait(lambda: self._is_decided() or self._can_restamp_a_node(), "a resynchronization")
+                if self._is_decided() or on.is_past_deadline():
+                    break
+        await self._take_or_end(Action.READY, "too few masters have the last version")
+
+    async def _restamp_node(self, adopted_tid: int, tid: int, present: Present, node: int) -> None:
+        """Flush the adopted version with its new tid, if the node holds it. Runs at the node."""
+        context = self._context
+        if not context.may(Action.RESTAMP, node):
+            return
+        chain = context.root_on(node)
+        async with chain.volume.settling(), to_be_flushed(chain):  # excludes any change in progress
+            if self._has_unfinished_write(chain):
+                context.failures.disconnected(node, Cause.STALL)
+            if not context.control.attempt(
+                Action.RESTAMP, context.number, node, when=lambda: context.client.tid == tid
+            ):
+                return
+            context.failures.stamped(node)
+            await self._stamp(chain, tid)
+            if chain.bref.key == dirhash(LABEL):
+                header = chain.volume.header
+                header.ancestry = after_restamp(header.ancestry, adopted_tid, tid, present)
+        await flushing.write_headers(context, node, chain.volume, tid)
+
+    def _has_unfinished_write(self, chain: StoredChain) -> bool:
+        return bool(chain.flags & CHAIN_FLUSH_MASK)
+
+    async def _stamp(self, chain: StoredChain, tid: int) -> None:
+        await flushing.write_blocks(chain, tid)
+
+    def _is_decided(self) -> bool:
+        return self._context.may(Action.READY) or self._context.may(Action.GIVE_UP)
+
+    def _can_restamp_a_node(self) -> bool:
+        idle = [node for node, item in enumerate(self._context.root.array) if item.chain is not None and not item.owes]
+        return any(self._context.may(Action.RESTAMP, node) for node in idle)
+
+    async def _take_or_end(self, action: Action, failure: str) -> None:
+        if not await self._context.take_durably(action):
+            self._context.end()
+            raise QuorumLostError(failure)

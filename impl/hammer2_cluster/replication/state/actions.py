@@ -1,0 +1,36 @@
+"""The names of the protocol's actions that the store takes."""
+
+from enum import StrEnum
+
+
+class Action(StrEnum):
+    """An entry of ``hammer2_spec.replication.protocol.model.STORE_ACTIONS``, where its guard and its effect are defined."""
+
+    ELECT = "Elect"
+    PREEMPT = "Preempt"
+    PROMISE = "Promise"
+    WIN = "Win"
+    RESTAMP = "Restamp"
+    READY = "Ready"
+    GIVE_UP = "GiveUp"
+    CRASH_CLIENT = "CrashClient"
+    BEGIN = "Begin"
+    BEGIN_REPLACEMENT = "BeginReplacement"
+    DELIVER = "Deliver"
+    WRITE_FAIL = "WriteFail"
+    FLUSH = "Flush"
+    FLUSH_FAIL = "FlushFail"
+    ACKNOWLEDGE = "Acknowledge"
+    DISCONNECT = "Disconnect"
+    RECONNECT = "Reconnect"
+    SYNC_BEGIN = "SyncBegin"
+    SYNC_FINISH = "SyncFinish"
+    SYNC_REFUSED = "SyncRefused"
+    SYNC_INTERRUPT = "SyncInterrupt"
+    READ = "Read"
+    BEGIN_AGAIN = "BeginAgain"
+    READ_AGAIN = "ReadAgain"
+    LOSE_MEDIA = "LoseMedia"
+    NO_SPACE = "NoSpace"
+    NO_SPACE_FOR_COPY = "NoSpaceForCopy"
+    FREE_SPACE = "FreeSpace"

@@ -1,0 +1,180 @@
+"""The snapshot catalog: hidden inodes in the live tree that say which snapshots exist.
+
+A record is written, committed and resynchronized like a file, which orders snapshots with all other writes. The PFS
+that holds a snapshot's content on a node counts only while a record names it.
+
+Snapshots from before the catalog have no record. They exist until a tombstone says otherwise, so nothing is migrated.
+"""
+
+from collections.abc import Mapping
+from hashlib import blake2b
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.life_cycle import from_chain
+from hammer2_cluster.original.locking import resolve, unlock
+from hammer2_cluster.original.objects import Pfs
+from hammer2_cluster.original.sequential import Sequential
+from hammer2_cluster.original.snapshot import snapshot
+from hammer2_cluster.storage.files.directory import check, edit_inode, find, inode_of, remove_key
+from hammer2_cluster.storage.files.pfs import super_root
+from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
+from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import UUID_BYTES, StoredChains
+from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, InodeData
+from hammer2_spec.original.semantics import REPAIRED_2, Semantics
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, MAXCLUSTER, OpFlag, PfsSubtype, PfsType, Resolve
+
+GIVEN_UP: Final = MAXCLUSTER
+"""The key of the hidden inode that is rewritten whenever a lost inode or directory block is removed."""
+MARKS: Final = range(GIVEN_UP + 1, GIVEN_UP + 1 + MAXCLUSTER)
+"""The keys of the hidden inodes that record the soft members, by node."""
+RECORDS: Final = (MARKS.stop, DIRHASH_VISIBLE - 1)
+"""The keys of records: that of the snapshot's PFS, without the visible bit."""
+DELETED: Final = bytes(UUID_BYTES)
+"""The cluster id in a tombstone."""
+_CATALOGED: Final = 1
+"""The size field of a snapshot's root if it needs a record, and of a record that must leave a tombstone."""
+
+
+class Snapshot(NamedTuple):
+    """A snapshot that exists."""
+
+    label: bytes
+    copies: Copies
+    """Its readable roots, the newest first. There may be none on the nodes present."""
+
+
+class Catalog(NamedTuple):
+    """The snapshots of one version, by the key of their PFS."""
+
+    snapshots: dict[int, Snapshot]
+    obsolete: dict[int, Copies]
+    """Roots of snapshots that were deleted or never committed."""
+    uncataloged: set[int]
+    """Keys at which a node may hold a snapshot from before the catalog."""
+
+    foreign: set[int]
+    """Keys of other PFSs that are not snapshots."""
+
+    @property
+    def deleted(self) -> dict[int, Copies]:
+        """The obsolete roots whose key no snapshot has taken since."""
+        return {key: copies for key, copies in self.obsolete.items() if copies and key not in self.snapshots}
+
+    def key_of(self, label: bytes) -> int | None:
+        """Return the key of a snapshot, or None if it does not exist."""
+        return next((key for key, snapshot in self.snapshots.items() if snapshot.label == label), None)
+
+    def record(self, key: int, label: bytes, clid: bytes) -> InodeData | None:
+        """Return the record to store for a snapshot, or None if a deletion needs no tombstone."""
+        if clid == DELETED and key not in self.uncataloged:
+            return None
+        size = _CATALOGED if key in self.uncataloged else 0
+        return InodeData(type=REGULAR_FILE, op_flags=OpFlag.DIRECTDATA, size=size, pfs_clid=clid, name=label)
+
+
+async def soft_members(replicas: Replicas, live: Copies) -> set[int]:
+    """Return the nodes that have a mark in a live tree."""
+    return {MARKS.index(key) for key in (await replicas.children(live, MARKS[0], MARKS[-1])).found}
+
+
+async def read_catalog(replicas: Replicas, live: Copies, roots: Mapping[int, Copies]) -> Catalog:
+    """Match the records of a live tree with the nodes' PFS roots. An unreadable record deletes nothing.
+
+    For each key, one inode decides whether the snapshot exists, and with which cluster id:
+
+    - If the record is readable, it decides.
+    - If a record may exist but is unreadable, or no root is readable, the newest root or a stand-in decides.
+    - If there is no record, only a root from before the catalog keeps the snapshot.
+
+    An empty ``InodeData`` has the cluster id DELETED. Roots with another id than the deciding one are obsolete.
+    """
+    records, gaps = await replicas.children(live, *RECORDS)
+    catalog = Catalog({}, {}, set(), set())
+    current_nodes = {node for node, root in live.items() if root.mirror_tid == leading(live).mirror_tid}
+    for key in sorted({*roots, *(key | DIRHASH_VISIBLE for key in records)} - {leading(live).key}):
+        record_key = key & ~DIRHASH_VISIBLE
+        held_roots = roots.get(key, {})
+        inodes = await _inodes(replicas, held_roots)
+        if any(inode.pfs_subtype != PfsSubtype.SNAPSHOT for inode in inodes.values()):
+            catalog.foreign.add(key)
+            continue
+        uncataloged_inodes = [inode for inode in inodes.values() if inode.size != _CATALOGED]
+        if content := await replicas.content(records.get(record_key, {})):
+            deciding = InodeData.read(content)
+        elif record_key in records or any(first <= record_key <= last for first, last in gaps) or not inodes:
+            unknown = InodeData(name=await replicas.name(records.get(record_key, held_roots)), pfs_clid=b"unknown")
+            deciding = next(iter(inodes.values()), unknown)
+            if not inodes and record_key not in records and not gaps:
+                damaged_roots = await _raw(replicas, held_roots)
+                if _needs_record(damaged_roots):
+                    deciding = InodeData()
+                elif not any(damaged_roots) and current_nodes - held_roots.keys():
+                    # Its holders fail, and so count as absent.
+                    catalog.uncataloged.add(key)
+                    continue
+        else:
+            deciding = uncataloged_inodes[0] if uncataloged_inodes else InodeData()
+        if uncataloged_inodes or deciding.size == _CATALOGED or not inodes:
+            catalog.uncataloged.add(key)
+        if deciding.pfs_clid == DELETED:
+            catalog.obsolete[key] = held_roots
+        else:
+            copies = {node: held_roots[node] for node, inode in inodes.items() if inode.pfs_clid == deciding.pfs_clid}
+            catalog.snapshots[key] = Snapshot(deciding.name, copies)
+            catalog.obsolete[key] = {node: held_roots[node] for node in inodes if node not in copies}
+    return catalog
+
+
+async def _inodes(replicas: Replicas, held: Copies) -> dict[int, InodeData]:
+    newest_first = sorted(held.items(), key=lambda item: -item[1].mirror_tid)
+    blocks = {node: await replicas.read(node, entry) for node, entry in newest_first}
+    return {node: InodeData.read(block.data) for node, block in blocks.items() if block.is_good}
+
+
+async def _raw(replicas: Replicas, held: Copies) -> list[bytes]:
+    return [(await replicas.read(node, entry)).data for node, entry in held.items()]
+
+
+def _needs_record(damaged_roots: list[bytes]) -> bool:
+    return any(data and InodeData.read(data).size == _CATALOGED for data in damaged_roots)
+
+
+async def drop_copy(root: StoredChain, key: int) -> None:
+    """Remove a snapshot's PFS from the node of a live root, in memory. Raises FilesystemError."""
+    chains = StoredChains([])
+    on = Sequential(chains, REPAIRED_2)
+    cparent = await super_root(on, chains, root.volume)
+    try:
+        await remove_key(on, cparent, key)
+    finally:
+        await unlock(on, cparent)
+
+
+async def make_copy(root: StoredChain, label: bytes, semantics: Semantics) -> bytes:
+    """Snapshot a flushed root on its node, in memory, and return the snapshot's cluster id. Raises FilesystemError."""
+    volume = root.volume
+
+    def derived_id(_hmp: int, field: int) -> bytes:
+        """Give all nodes the same id without a message between them."""
+        origin = volume.header.clid, root.bref.mirror_tid, label, field
+        return blake2b(repr(origin).encode(), digest_size=UUID_BYTES).digest()
+
+    chains = StoredChains([*[None] * volume.hmp, volume], uuids=derived_id)
+    on = Sequential(chains, semantics)
+    await chains.lock(root, Resolve.ALWAYS)
+    alone = from_chain(on, root)
+    alone.pmp = Pfs(0, [PfsType.MASTER, *[PfsType.NONE] * (MAXCLUSTER - 1)], 1)
+    resolve(on, alone)
+    check(await snapshot(on, alone, label.decode("utf-8", "surrogateescape")), alone)
+    await unlock(on, alone)
+    cparent = await super_root(on, chains, volume)
+    made = deref((await find(on, cparent, label))[0])
+    inode = inode_of(made)
+    inode.pfs_nmasters = deref(root.pmp).pfs_nmasters
+    inode.size = _CATALOGED
+    await edit_inode(on, made, inode)
+    await unlock(on, made)
+    await unlock(on, cparent)
+    return inode.pfs_clid

@@ -1,0 +1,260 @@
+"""Read a flushed tree from the disks of several nodes, taking each block from any copy that passes its check code.
+
+Block tables differ between nodes, so copies are matched by key and tid, never by their place on the disk.
+A part that no copy of the wanted version can read may come from another version, through ``lenders``.
+"""
+
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from typing import Final, NamedTuple
+
+from hammer2_cluster.core.interruptions import tolerate
+from hammer2_cluster.storage.device.device import ReadError
+from hammer2_cluster.storage.files.blocks import Block as Block  # noqa: PLC0414 - released from here
+from hammer2_cluster.storage.files.blocks import Gap, Read, below, common_gaps, file_id
+from hammer2_cluster.storage.files.blocks import identity as identity  # noqa: PLC0414 - released from here
+from hammer2_cluster.storage.files.blocks import super_root_entry as super_root_entry  # noqa: PLC0414 - released here
+from hammer2_cluster.storage.files.directory import DamagedError, NotFoundError, shown
+from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, hole_of
+from hammer2_cluster.storage.files.lenders import Disk, Lenders
+from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.inode_data import TABLE_AT, FileId, InodeData, is_direct
+from hammer2_cluster.storage.tree.lineage import committed_tid
+from hammer2_cluster.storage.tree.volume import Volume
+from hammer2_spec.vocabulary import DIRHASH_LOMASK, DIRHASH_VISIBLE, KEY_MAX, BrefType
+
+Copies = dict[int, Entry]
+"""One element by node. The first entry decides its version; other versions only lend the blocks that they share."""
+Range = tuple[int, int]
+"""The first and the last key."""
+UNNAMED: Final = b"damaged-0x"
+"""Followed by its key, this stands for a file whose name is lost."""
+
+
+class Children(NamedTuple):
+    """The elements directly below an inode."""
+
+    found: dict[int, Copies]
+    gaps: list[Range]
+    """Keys whose block table no node can read."""
+
+
+class Layout(NamedTuple):
+    """One version of a file, short of its data blocks."""
+
+    inode: InodeData
+    owner: FileId | None
+    blocks: dict[int, Copies]
+    embedded: bytes | None
+    """The content, if the inode holds it."""
+
+
+def leading(copies: Copies) -> Entry:
+    """Return the entry that decides an element's version."""
+    return next(iter(copies.values()))
+
+
+def with_lenders(directory: Copies, others: Copies) -> Copies:
+    """Add other directories, on nodes that lack this one, as sources of the files that they share with it."""
+    return directory | {node: entry for node, entry in others.items() if node not in directory}
+
+
+def without_outvoted(blocks: Mapping[int, Block]) -> dict[int, Block]:
+    """Count a copy of a data block as damaged if more copies have other content, although all pass the check code."""
+    good = [block for block in blocks.values() if block.is_good]
+    if all(block == good[0] for block in good[1:]):
+        return dict(blocks)
+    votes = Counter(good)
+    most = max(votes.values())
+    return {node: block._replace(is_good=votes[block] == most) for node, block in blocks.items()}
+
+
+class Replicas:
+    """A reader over several nodes."""
+
+    def __init__(self, read: Read, lenders: Lenders | None = None) -> None:
+        """Use ``read`` to fetch a block from a node, and ``lenders`` for the parts without a good copy."""
+        self.read: Final = read
+        self.lenders: Final = lenders
+
+    @classmethod
+    def of(cls, volumes: Mapping[int, Volume], poll: Callable[[], None] = lambda: None) -> "Replicas":
+        """Read these volumes directly, noting damage in ``Volume.unreadable``. Nothing may write to them meanwhile."""
+
+        async def read(node: int, entry: Entry) -> Block:
+            poll()
+            volume = volumes[node]
+            try:
+                data, error = await volume.read(entry)
+            except ReadError as failure:
+                volume.note_unreadable(_place_of(entry), failure)
+                return Block(b"", False)
+            if error:
+                volume.note_unreadable(_place_of(entry))
+            return Block(bytes(data), not error)
+
+        def disks() -> dict[int, Disk]:
+            return {node: Disk.of(volume) for node, volume in volumes.items()}
+
+        return cls(read, Lenders(read, disks, lambda node: committed_tid(volumes[node])))
+
+    async def content(self, copies: Copies, file: FileId | None = None) -> bytes | None:
+        """Return a good copy of a block, or None. For a data block, other versions of ``file`` are searched too."""
+        if not copies:
+            return None
+        content = await self._choose(copies)
+        if content is None and self.lenders is not None and file is not None and leading(copies).type == BrefType.DATA:
+            return await self.lenders.block(file, leading(copies))
+        return content
+
+    async def _choose(self, copies: Copies) -> bytes | None:
+        """Return the first good one of the given copies. All are read, so that damage is noticed early."""
+        wanted = identity(leading(copies))
+        blocks = {node: await self.read(node, entry) for node, entry in copies.items() if identity(entry) == wanted}
+        if leading(copies).type == BrefType.DATA:
+            blocks = without_outvoted(blocks)
+        return next((block.data for block in blocks.values() if block.is_good), None)
+
+    async def id_of(self, inode: Copies) -> FileId | None:
+        """Return the id of a file, or None if its inode is lost."""
+        content = await self.content(inode)
+        return None if content is None else file_id(leading(inode).key, leading(inode).mirror_tid, content)
+
+    async def children(self, copies: Copies, first: int = 0, last: int = KEY_MAX) -> Children:
+        """Merge the nodes' tables below an inode, within a range of keys."""
+        found, gaps = await self.assemble(copies, first, last)
+        return Children(found, [(gap.first, gap.last) for gap in gaps])
+
+    async def assemble(self, copies: Copies, first: int, last: int) -> tuple[dict[int, Copies], list[Gap]]:
+        """Return the elements below an inode by key, and the ranges for which no table is left.
+
+        The copies at the leading version say which elements exist, and a lender where none of them can. Other
+        versions add copies of those elements.
+        """
+        top = leading(copies)
+        parts = {node: await below(self.read, node, inode, first, last) for node, inode in copies.items()}
+        holders = [node for node, inode in copies.items() if inode.mirror_tid == top.mirror_tid]
+        deciding = [(node, entry) for node in holders for entry in parts[node].elements]
+        unread = [Gap(first, last, holders[0], top.mirror_tid)]
+        for node in holders:
+            unread = common_gaps(unread, parts[node].gaps)
+        gaps = []
+        for gap in unread:
+            if self.lenders is None:
+                gaps.append(gap)
+            else:
+                loan = await self.lenders.fill(top, await self.id_of(copies), gap)
+                deciding += loan.elements
+                gaps += loan.gaps
+        found: dict[int, Copies] = {}
+        for node, entry in deciding:
+            found.setdefault(entry.key, {node: entry})
+        for node, entry in (*deciding, *((node, entry) for node, part in parts.items() for entry in part.elements)):
+            if entry.key in found and identity(leading(found[entry.key])) == identity(entry):
+                found[entry.key][node] = entry
+        return dict(sorted(found.items())), gaps
+
+    async def roots(self, super_roots: Mapping[int, Entry], first: int = DIRHASH_VISIBLE) -> dict[int, Copies]:
+        """Return every node's PFS roots from a first key on, whatever their versions."""
+        roots: dict[int, Copies] = {}
+        for node, top in super_roots.items():
+            for entry in (await below(self.read, node, top, first, KEY_MAX)).elements:
+                roots.setdefault(entry.key, {})[node] = entry
+        return roots
+
+    async def name(self, copies: Copies) -> bytes:
+        """Return an inode's name. The key is a hash of the name, so it can confirm one from a damaged inode."""
+        if (content := await self.content(copies)) is not None:
+            return InodeData.read(content).name
+        key = leading(copies).key
+        for node, entry in copies.items():
+            if data := (await self.read(node, entry)).data:
+                for name in _near(InodeData.read(data).name):
+                    if dirhash(name) | DIRHASH_LOMASK == key | DIRHASH_VISIBLE | DIRHASH_LOMASK:
+                        return name
+        return UNNAMED + b"%x" % key
+
+    async def find(self, directory: Copies, name: bytes) -> Copies:
+        """Return a file's inode, which may be damaged. Raises NotFoundError, DamagedError."""
+        found, gaps = await self.children(directory, dirhash(name), dirhash(name) | DIRHASH_LOMASK)
+        if name.startswith(UNNAMED):
+            with tolerate(ValueError):
+                key = int(name.removeprefix(UNNAMED), 16) | DIRHASH_VISIBLE
+                found |= (await self.children(directory, key, key)).found
+        names = {await self.name(copies): copies for copies in found.values()}
+        for candidate in (name, *(UNNAMED + b"%x" % key for key in found)):
+            if candidate in names:
+                return names[candidate]
+        if gaps:
+            raise DamagedError(
+                f"the directory block for {shown(name)} is damaged on every node that has its last change; "
+                "reconnect the other nodes, and if none has it, remove the entry that ls names"
+            )
+        raise NotFoundError(f"there is no {shown(name)}")
+
+    async def inode(self, file: Copies) -> bytes:
+        """Return the block of a file's inode. Raises DamagedError."""
+        if (content := await self.content(file)) is None:
+            raise _damaged(await self.name(file), "its inode")
+        return content
+
+    async def is_whole(self, file: Copies) -> bool:
+        """Return whether every block of a file can be read."""
+        blocks, gaps = await self.children(file)
+        owner = await self.id_of(file)
+        for block in blocks.values():
+            if await self.content(block, owner) is None:
+                return False
+        return owner is not None and not gaps
+
+    async def pieces(self, file: Copies, first: int = 0, last: int = KEY_MAX) -> AsyncIterator[bytes]:
+        """Yield a file's content block by block. Raises DamagedError.
+
+        first, last: the offset of the first block, and of any byte in the last one.
+        """
+        async for piece in self.pieces_in(await self.layout(file, first, last), first, last):
+            yield piece
+
+    async def layout(self, file: Copies, first: int = 0, last: int = KEY_MAX) -> Layout:
+        """Read a file's inode, and its table within a range of offsets. Raises DamagedError."""
+        content = await self.inode(file)
+        inode = InodeData.read(content)
+        if is_direct(content):
+            return Layout(inode, None, {}, content[TABLE_AT : TABLE_AT + inode.size])
+        blocks, gaps = await self.children(file, first, last)
+        if gaps:
+            raise _damaged(inode.name, "its block table")
+        return Layout(inode, file_id(leading(file).key, leading(file).mirror_tid, content), blocks, None)
+
+    async def pieces_in(self, layout: Layout, first: int = 0, last: int = KEY_MAX) -> AsyncIterator[bytes]:
+        """Like ``pieces``, for a layout that has been read."""
+        inode, owner, blocks, embedded = layout
+        if embedded is not None:
+            yield embedded[first:]
+            return
+        for offset in range(first, min(inode.size, last + 1), BLOCK_BYTES):
+            data = await self.content(blocks[offset], owner) if offset in blocks else b""
+            if data is None:
+                raise _damaged(inode.name, f"the block at byte {offset}")
+            length = min(BLOCK_BYTES, inode.size - offset)
+            yield data[:length].ljust(length, b"\0") if offset in blocks else hole_of(length)
+
+
+def _place_of(entry: Entry) -> str:
+    return f"{BrefType(entry.type).name.lower()} {entry.key:#x} at block {entry.offset:#x}"
+
+
+def _damaged(name: bytes, part: str) -> DamagedError:
+    return DamagedError(
+        f"{shown(name)} is damaged: no node that was read has a good copy of {part}; "
+        "reconnect or read the other nodes, and if none has one, remove or overwrite the file; "
+        "a snapshot may have an older copy"
+    )
+
+
+def _near(name: bytes) -> Iterator[bytes]:
+    """Yield the name, then all names that differ from it in one byte."""
+    yield name
+    for index in range(len(name)):
+        yield from (name[:index] + bytes([byte]) + name[index + 1 :] for byte in range(1, 256))

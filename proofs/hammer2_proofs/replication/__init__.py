@@ -1,0 +1,1 @@
+"""The checks of commit, failure and resync: the proofs of the protocol, and the check of real ``traces`` against it."""

@@ -1,0 +1,236 @@
+"""The explorations of `verify`: the calibration model and the repaired protocol, up to the printed bounds.
+
+Each run must match its recorded counts. A difference means a bug in the explorer, or a change to the protocol, which
+--write records.
+
+The *calibration model* tests the explorer itself: other model checkers confirm its state counts. The model "tree" is
+resynchronization below the root. ``hammer2_spec.replication.protocol.state.Setup`` explains the bounds.
+"""
+
+import json
+import sys
+import time
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+from pathlib import Path
+from textwrap import fill
+from typing import Any
+
+import click
+
+from hammer2_proofs.engines.explorer.progress import check
+from hammer2_proofs.engines.explorer.report import as_object, traces
+from hammer2_proofs.engines.explorer.search import MEBIBYTE, search
+from hammer2_proofs.replication.protocol.models import MODELS, build, parameters
+from hammer2_proofs.support.options import report_option
+from hammer2_proofs.support.paths import RESULTS
+from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
+from hammer2_spec.replication.protocol.state import UNLIMITED
+from hammer2_spec.transition_system import for_display, stable_name
+
+HOLDS, REFUTED, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.UNDECIDED
+MEMORY = 4 * 1024 * MEBIBYTE
+RECORD = RESULTS / "exploration.json"
+COUNTS = ("states", "transitions", "depth", "hash")
+WIDTH = 118
+
+
+@dataclass(frozen=True)
+class Run:
+    """One exploration: the model, its bounds and switches, and whether liveness is checked."""
+
+    name: str
+    model: str
+    bounds: Mapping[str, int]
+    switches: frozenset[str] = frozenset()
+    symmetry: bool = True
+    live: bool = False
+    never: frozenset[str] = frozenset()
+    """The actions and witnesses that these bounds rule out. All others must occur."""
+
+
+def protocol(name: str, sizes: tuple[int, int, int], limits: tuple[int, int, int], *switches: str, **more: int) -> Run:
+    """Define a run with (masters, slaves, clients) and (writes, elections, faults)."""
+    values = (*sizes, *limits)
+    keys = ("masters", "slaves", "clients", "writes", "elections", "faults")
+    return Run(name, "protocol", {**dict(zip(keys, values, strict=True)), **more}, frozenset(switches))
+
+
+def progress(name: str, sizes: tuple[int, int, int], faults: int, *switches: str, **limits: int) -> Run:
+    """Define a liveness run with one write, unlimited elections and so many faults."""
+    run = protocol(name, sizes, (1, UNLIMITED, faults), *switches)
+    return replace(run, bounds={**run.bounds, **limits}, symmetry=False, live=True)
+
+
+OVERTAKEN = "a resynchronization was overtaken by a write"
+CALIBRATION = {"masters": 3, "slaves": 1, "tids": 5}
+
+STANDARD = (
+    Run("without symmetry", "calibration", CALIBRATION, symmetry=False),
+    Run("with symmetry", "calibration", CALIBRATION),
+    protocol("one client, faults unlimited", (3, 0, 1), (2, 2, UNLIMITED)),
+    protocol("one client, from a cold start", (3, 0, 1), (2, 2, 2), "cold"),
+    protocol("two masters, two slaves", (2, 2, 1), (3, 2, 2)),
+    protocol("five masters", (5, 0, 1), (2, 2, 1)),
+    protocol("a soft master, the quorum lost and regained", (3, 0, 1), (1, 2, 2), "history", soft_masters=1),
+    protocol("the inductive invariants", (3, 0, 2), (1, 2, 1), "strengthened"),
+    protocol("a read in parts", (3, 0, 1), (1, 2, 1), "reader"),
+    Run("below the root, two tids", "tree", {"tids": 2}, symmetry=False, live=True),
+    progress("progress, faults unlimited", (3, 0, 1), UNLIMITED, fault_epochs=2),
+    progress("progress, two clients", (3, 0, 2), 1, fault_epochs=2, losses=0),
+    progress("progress, endless writes", (3, 0, 1), 2, "endless"),
+    progress("progress, operations complete", (3, 0, 1), 2, "operations", fault_epochs=2),
+)
+
+DEEP = (
+    protocol("a slave", (3, 1, 1), (3, 2, 2)),
+    protocol("two clients", (3, 0, 2), (3, 2, 2)),
+    replace(
+        protocol("two clients, a partition", (3, 0, 2), (3, 2, 3), "split-views"),
+        never=frozenset({OVERTAKEN, "a replaced master is in step again"}),
+    ),
+    protocol("two clients, a read in parts", (3, 0, 2), (1, 2, 1), "reader"),
+    protocol("two clients, two losses", (3, 0, 2), (1, 2, 1), losses=2),
+    Run("below the root", "tree", {"tids": 3}, symmetry=False, live=True),
+    # No losses: a new medium needs a majority of the other nodes, which no client has in a partition.
+    progress("progress, two clients in a partition", (3, 0, 2), 1, "split-views", fault_epochs=5, losses=0),
+    progress("progress, endless writes and a slave", (3, 1, 1), 1, "endless"),
+    protocol("links are cut and heal", (3, 0, 2), (1, 2, 1), "partitions"),
+    protocol("links are cut and heal, two faults", (3, 0, 2), (1, 2, 2), "partitions", losses=0),
+    protocol("any higher epoch", (3, 0, 2), (1, 2, 1), "free-epochs"),
+    protocol("a pass ends after its session, two clients", (3, 0, 2), (1, 2, 1), "late-finish"),
+    protocol("a pass ends after its session", (3, 0, 1), (2, 2, 2), "late-finish"),
+    protocol("nodes run out of space", (3, 0, 1), (2, 2, 2), "space"),
+    protocol("the quorum is lost and regained", (3, 0, 1), (1, 2, 2), "history"),
+    protocol("media is lost a second time", (3, 0, 1), (1, 2, 2), losses=2),
+    protocol("a soft master", (3, 0, 1), (1, 2, 2), soft_masters=1),
+    progress("progress, two masters and two clients", (2, 0, 2), 2, fault_epochs=3, losses=0),
+    progress("progress, two clients, media is lost", (3, 0, 2), 1, fault_epochs=2),
+    progress("progress, two clients, endless writes", (3, 0, 2), 1, "endless", fault_epochs=2, losses=0),
+    progress("progress, nodes stay away", (3, 0, 1), 1, "stay-away"),
+    progress("operations complete", (3, 0, 1), 1, "operations"),
+    protocol("five masters, two faults", (5, 0, 1), (2, 2, 2)),
+    protocol("three writes, three elections", (3, 0, 1), (3, 3, UNLIMITED)),
+)
+
+
+def key(run: Run) -> str:
+    """Return the key of a run's record: its model, bounds and switches."""
+    limits = " ".join(f"{name} {value}" for name, value in run.bounds.items())
+    return " ".join([run.model, limits, *sorted(run.switches), "symmetry" if run.symmetry else "all"])
+
+
+def recorded() -> dict[str, dict[str, Any]]:
+    """Return the recorded counts of all runs."""
+    if not RECORD.exists():
+        return {}
+    runs: dict[str, dict[str, Any]] = json.loads(RECORD.read_text(encoding="utf-8"))
+    return runs
+
+
+def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Explore one run, and return the result as a JSON object with its ``problems``."""
+    began = time.process_time()
+    # No run is small enough to gain from unoptimised code.
+    found = search(build(run.model, run.bounds, run.switches), symmetry=run.symmetry, memory=memory, few=0)
+    result = as_object(found, traces(found))
+    problems = [f"broken after {counted(len(v['steps']), 'step')}: {v['invariant']}" for v in result["violations"]]
+    checked = [stable_name(function) for function in found.model.invariants]
+    checked += [stable_name(step.holds) for step in found.model.step_invariants]
+    if run.live and found.complete:
+        # An omitted successor could complete a cycle.
+        if found.outside:
+            problems.append(f"{found.outside} successors left out")
+        else:
+            problems += [failure.what for failure in check(found)]
+        checked.append(f"once faults stop, eventually: {stable_name(found.model.goal or check)}")
+    if found.complete:
+        problems += [f"never: {name}" for name in result["never"] if name not in run.never]
+        problems += [f"occurs unexpectedly: {name}" for name in sorted(run.never - {*result["never"]})]
+    if expected and found.complete:
+        problems += [
+            f"{name} {result[name]}, recorded {expected[name]}" for name in COUNTS if result[name] != expected[name]
+        ]
+    result["run"] = run.name
+    result["checked"] = checked
+    result["problems"] = problems
+    result["cpu_seconds"] = round(time.process_time() - began, 1)
+    return result
+
+
+def printed(run: Run, result: Mapping[str, Any]) -> None:
+    """Print a run's verdict and bounds, and the counts of its actions and witnesses."""
+    verdict = "; ".join(result["problems"]) or ("holds" if result["complete"] else f"undecided: {result['stopped']}")
+    print(f"\n{run.name}: {for_display(verdict)}")
+    bounds = parameters(build(run.model, run.bounds, run.switches))
+    _lines("bounds", [*bounds, "with symmetry" if run.symmetry else "without symmetry"])
+    figures = [f"{result['states']:,} states", f"{result['transitions']:,} transitions", f"depth {result['depth']}"]
+    _lines("found", [*figures, f"hash {result['hash']}", f"{result['cpu_seconds']} CPU-s"])
+    _lines("actions", [f"{name} {count:,}" for name, count in result["actions"].items()])
+    reached = {name: steps for name, steps in result["witnesses"].items() if steps is not None}
+    _lines("reached", [f"{name} ({counted(steps, 'step')})" for name, steps in reached.items()])
+    if result["never"]:
+        _lines("never", result["never"])
+
+
+def _lines(what: str, parts: Iterable[str]) -> None:
+    text = for_display(", ".join(parts))
+    print(fill(text, WIDTH, initial_indent=f"  {what:8} ", subsequent_indent=" " * 11), flush=True)
+
+
+def tally(results: Iterable[Mapping[str, Any]]) -> Counter[str]:
+    """Count the runs in which each property was checked."""
+    return Counter(name for result in results for name in result["checked"])
+
+
+@click.command()
+@click.argument("models", metavar="[MODEL]...", type=click.Choice(sorted(MODELS)), nargs=-1)
+@click.option("--deep", is_flag=True, help="The large bounds, which take minutes.")
+@report_option
+@click.option("--write", is_flag=True, help="Record the counts instead of comparing them.")
+def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) -> None:
+    """Explore all runs, or those of the named models. Exit with 1 on a violation, and with 3 at a limit."""
+    runs = [run for run in (DEEP if deep else STANDARD) if not models or run.model in models]
+    record = recorded()
+    results = []
+    for run in runs:
+        result = explore(run, MEMORY, None if write else record.get(key(run)))
+        results.append(result)
+        printed(run, result)
+        if write and result["complete"]:
+            record[key(run)] = {name: result[name] for name in COUNTS}
+            RECORD.write_text(json.dumps(record, indent=1, sort_keys=True) + "\n", encoding="utf-8")
+        if result["stopped"] == "interrupted":
+            break
+    if report:
+        report.write_text(json.dumps(results, indent=1) + "\n", encoding="utf-8")
+    sys.exit(_concluded(runs, results, record))
+
+
+def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[str, Any]) -> int:
+    print("\nproperties, and the number of runs that checked each:")
+    for name, many in tally(results).items():
+        print(f"  {many:2}  {for_display(name)}")
+    refuted = sum(bool(result["problems"]) for result in results)
+    new = sum(r["complete"] and key(run) not in record for run, r in zip(runs, results, strict=False))
+    undecided = len(runs) - sum(result["complete"] or bool(result["problems"]) for result in results)
+    states, transitions = (sum(result[name] for result in results) for name in ("states", "transitions"))
+    largest: dict[str, int] = {}
+    for name, bound in (bound for run in runs for bound in build(run.model, run.bounds, run.switches).bounds.items()):
+        largest[name] = max(largest.get(name, 0), bound)
+    bounds = ", ".join(
+        f"{name} {'unlimited' if limit >= UNLIMITED else limit}" for name, limit in largest.items() if limit
+    )
+    print(
+        f"largest bounds (not all in one run): {bounds}; "
+        f"explored {states:,} states and {transitions:,} transitions in {counted(len(results), 'run')}: "
+        f"{refuted} refuted, {undecided} undecided"
+        f"{f', {new} not recorded' if new else ''}"
+    )
+    return REFUTED if refuted else UNDECIDED if undecided or new else HOLDS
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,1 @@
+"""The specification of commit, failure and resync. Start with ``survival``, which ``protocol`` refines."""
