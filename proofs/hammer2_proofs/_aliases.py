@@ -276,6 +276,8 @@ SPLIT = {
     "original.operations.search": ["original.operations._released"],
     "replication.protocol.mutation": ["replication.protocol._released"],
     "store.schedules.injected_bugs": ["store.schedules._released"],
+    "store.stateful.checks.protocol": ["replication.traces"],
+    "store.stateful.model": ["support.promises"],
     "store.stateful.programs": ["store.stateful._released"],
     "store.stateful.reach": ["store.stateful._released"],
     "store.stateful.system": ["store.stateful._released"],

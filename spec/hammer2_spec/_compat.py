@@ -19,6 +19,8 @@ RENAMED: Final[dict[str, Mapping[str, str]]] = {}
 """For each module, the present name of each released name."""
 SPLIT: Final[dict[str, list[str]]] = {}
 """For each module, the modules in which to look for a name that it no longer has."""
+_LEFT_PACKAGES: Final[set[str]] = set()
+"""The packages that had a module which has moved."""
 
 
 def present_name(module: str) -> str:
@@ -61,6 +63,10 @@ class _NamesLoader(SourceFileLoader):
             setattr(module, old, getattr(module, new))
 
         def find_moved(name: str) -> object:
+            if (
+                moved := ALIASES.get(f"{self.name}.{name}", "")
+            ) in sys.modules:  # a submodule that has left its package
+                return sys.modules[moved]
             if not name.startswith("_"):
                 for successor in SPLIT.get(self.name, ()):
                     names = vars(import_module(successor))
@@ -75,8 +81,8 @@ class _AliasImporter:
     """Finder and loader that resolves an old name to the same module object as the new name."""
 
     def find_spec(self, fullname: str, path: Sequence[str] | None = None, *_: object) -> ModuleSpec | None:
-        has_released_names = fullname in RENAMED or fullname in SPLIT
-        if has_released_names and (spec := PathFinder.find_spec(fullname, path)):
+        has_released_names = fullname in RENAMED or fullname in SPLIT or fullname in _LEFT_PACKAGES
+        if has_released_names and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
             spec.loader = _NamesLoader(fullname, str(spec.origin))
             return spec
         if (name := present_name(fullname)) == fullname or (target := find_spec(name)) is None:
@@ -114,6 +120,7 @@ def install_aliases(
         sys.meta_path.insert(0, _AliasImporter())
     for old, new in moved.items():
         ALIASES[f"{package}.{old}"] = new if new.startswith("hammer2_") else f"{package}.{new}"
+        _LEFT_PACKAGES.add(f"{package}.{old}".rpartition(".")[0])
     for module, names in (renamed or {}).items():
         RENAMED[f"{package}.{module}"] = names
     for module, successors in (split or {}).items():

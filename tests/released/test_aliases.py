@@ -30,7 +30,14 @@ import sys, hammer2_cluster.service
 print(sys.modules["hammer2_cluster.decision.resolve"].__name__, hammer2_cluster.replication.engine.__name__)
 """
     printed = subprocess.check_output([sys.executable, "-c", program], text=True)
-    assert printed.split() == ["hammer2_cluster.original.resolve", "hammer2_cluster.store.replication.engine"]
+    assert printed.split() == ["hammer2_cluster.original.resolve", "hammer2_cluster.replication.engine"]
+
+
+def test_a_module_that_has_left_its_package_is_still_an_attribute_of_it():
+    program = "import hammer2_cluster.store.service; print(hammer2_cluster.store.device.faults.__name__)"
+    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == [
+        "hammer2_cluster.storage.device.faults"
+    ]
 
 
 def test_an_old_pickle_loads():

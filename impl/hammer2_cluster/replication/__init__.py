@@ -4,8 +4,9 @@ Where to read
 -------------
 The steps are those of docs/explanation/protocol.md. ``engine`` runs them: ``mounting`` opens the nodes, and
 ``assembly`` connects the parts, for the checkers and the tests too. ``compacting`` takes fragmented nodes out of
-service for a write that lacks space, and ``recovering`` repairs the masters for one that lacks a quorum. ``local`` formats
-and inspects the nodes without an engine, and ``errors`` has the errors that users see. Each folder holds related steps.
+service for a write that lacks space, and ``recovering`` repairs the masters for one that lacks a quorum. ``local``
+formats and inspects the nodes without an engine, and ``errors`` has the errors that users see. Each folder holds
+related steps.
 
 - ``session``: choose a version (``planning``), elect and recover (``opening``), write and acknowledge (``writing``,
   then ``flushing`` and ``barrier``), and read (``reading``). A ``sessions.Session`` runs these for one client.

@@ -1,7 +1,7 @@
 """Scripted scenarios for states that random walks rarely reach. Most are shortest traces from the explorer.
 
-``scenarios`` turns them into test vectors. A script lists actions of ``hammer2_spec.replication.protocol`` with the numbers
-of their clients and nodes: in ``Deliver(0,1)``, client 0 delivers its write to node 1.
+``scenarios`` turns them into test vectors. A script lists actions of ``hammer2_spec.replication.protocol`` with the
+numbers of their clients and nodes: in ``Deliver(0,1)``, client 0 delivers its write to node 1.
 """
 
 import re

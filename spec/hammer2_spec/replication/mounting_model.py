@@ -1,4 +1,4 @@
-"""One disk under the rules of ``hammer2_spec.replication.mounting``, with any sequence of clients, crashes and bad headers.
+"""One disk under the rules of ``mounting``, with any sequence of clients, crashes and bad headers.
 
 An action returns the next state, or None if it is not enabled. Any enabled action may happen next, with any arguments.
 The other nodes enter only through ``adopt``, so the theorem holds whichever of them are present.

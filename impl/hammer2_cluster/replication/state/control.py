@@ -1,7 +1,7 @@
 """The control state of a running cluster, which is the state of the protocol model.
 
-It changes through the action functions of ``hammer2_spec.replication.protocol``, guards included. The only exceptions are
-``learn`` and ``forget``, which correct the record of a disconnected node. ``numbering`` maps its epochs and tids to
+It changes through the action functions of ``hammer2_spec.replication.protocol``, guards included. The only exceptions
+are ``learn`` and ``forget``, which correct the record of a disconnected node. ``numbering`` maps its epochs and tids to
 those on disk.
 """
 

@@ -1,8 +1,8 @@
 """The volume header: the root of everything on a volume.
 
 There are four header slots, and each generation is written to two of them. Writing a generation leaves both copies of
-the previous one intact, and a single bad block never hides the newest. ``hammer2_spec.replication.mounting`` decides which
-counts.
+the previous one intact, and a single bad block never hides the newest. ``hammer2_spec.replication.mounting`` decides
+which counts.
 """
 
 import struct

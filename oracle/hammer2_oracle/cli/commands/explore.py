@@ -1,7 +1,7 @@
 """``hammer2-cluster explore``: model-check a model within its bounds.
 
-``hammer2_proofs.replication.protocol.models`` builds the model from the options, and the explorer checks its invariants in
-every reachable state. *Progress*, or liveness, means that the model reaches its goal once faults stop. It needs the
+``hammer2_proofs.replication.protocol.models`` builds the model from the options, and the explorer checks its invariants
+in every reachable state. *Progress*, or liveness, means that the model reaches its goal once faults stop. It needs the
 whole graph of states, so it is checked only after a complete search without violations.
 """
 

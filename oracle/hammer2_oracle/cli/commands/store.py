@@ -116,8 +116,7 @@ def put(semantics: Semantics, directory: Path, file: str, name: str | None, soft
 
     With --soft, it is durable on that node alone, until 'merge'.
     """
-    from hammer2_cluster.store.files.file_data import WrongSizeError
-
+    from hammer2_cluster.storage.files.file_data import WrongSizeError
     from hammer2_oracle.cli.store.directory import StoreError, byte_progress, files_in, name_of, source
 
     if name is None and file == "-":
@@ -194,8 +193,7 @@ def rescue(
     directory: Path, node: int, name: str | None, file: Path | None, label: str | None, old: bool, as_json: bool
 ) -> ExitStatus:
     """List the files of one node, or copy NAME to FILE, without a quorum. Read-only; the data may be stale."""
-    from hammer2_cluster.store.tree.images import OLD
-
+    from hammer2_cluster.storage.tree.images import OLD
     from hammer2_cluster.store.api.reader import encoded
     from hammer2_oracle.cli.store.directory import TimedRescue, name_in_json, named_errors
     from hammer2_oracle.cli.store.files import copy_out, show_listing
@@ -285,8 +283,7 @@ def snapshot(semantics: Semantics, directory: Path, label: str, delete: bool) ->
 @a_store_command
 def status(semantics: Semantics, directory: Path, as_json: bool, check: bool) -> ExitStatus:
     """Show the nodes, the quorum, the focus and the resync queue. Works beside another command."""
-    from hammer2_cluster.store.api.errors import TimedOutError
-
+    from hammer2_cluster.replication.errors import TimedOutError
     from hammer2_oracle.cli.store.directory import StoreError, within_timeout
     from hammer2_oracle.cli.store.status import show
 

@@ -440,6 +440,12 @@ def present_function_name(name: str, package: str = PACKAGE) -> str:
     return present_name(f"{package}.{name}").removeprefix(f"{package}.")
 
 
+def selection(names: Sequence[str], package: str = PACKAGE) -> list[str]:
+    """Return the present names of functions and subpackages. As in `verify store`, the store includes its layers."""
+    below_the_store = ["replication", "storage"] if package == PACKAGE and "store" in names else []
+    return [*(present_function_name(name, package) for name in names), *below_the_store]
+
+
 @click.command()
 @click.argument("functions", metavar="[FUNCTION]...", nargs=-1)
 @click.option("--write", "writes", is_flag=True, help="Rewrite the list.")
@@ -451,7 +457,7 @@ def main(
     functions: Sequence[str], writes: bool, package: str, file: Path, confirmed: bool = False, masters: int = MEMBERS
 ) -> None:
     """Check the contracts of a package, or of the named functions or subpackages, and compare with the list."""
-    functions = [present_function_name(name, package) for name in functions]
+    functions = selection(functions, package)
     found = {name: replace(one, masters=masters) for name, one in targets_in(package).items()}
     listed = {} if writes and not file.exists() else read_list(file)
     for name in functions:

@@ -2,7 +2,8 @@
 
 The model has two clients, three masters, a soft master, and arbitrary partitions, tids, promises and epochs; no media
 are lost. ``INDUCTIVE`` holds initially, is preserved by each action, and implies ``CONSEQUENCES``, which say that the
-reported status of nodes is accurate. That acknowledged writes survive is proved in ``hammer2_proofs.replication.survival``.
+reported status of nodes is accurate. That acknowledged writes survive is proved in
+``hammer2_proofs.replication.survival``.
 """
 
 from collections.abc import Callable, Iterator

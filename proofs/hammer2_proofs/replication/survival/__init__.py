@@ -1,1 +1,1 @@
-"""The proof that acknowledged writes survive: for `hammer2_spec.replication.survival`, and from there for the protocol."""
+"""The proof that acknowledged writes survive: for the abstract protocol, and from there for the detailed one."""

@@ -2,8 +2,9 @@
 
 For each action of the store's ``Control``, ``_plan`` names the abstract steps that it stands for. z3 proves that in
 related states (see ``relation``) these steps are enabled and lead to related states. The initial states are related
-too, so by induction every run of the store has an abstract run, and the theorems of ``hammer2_spec.replication.survival``
-carry over. The plan need not be trusted: a wrong one can only make the proof fail.
+too, so by induction every run of the store has an abstract run, and the theorems of
+``hammer2_spec.replication.survival`` carry over. The plan need not be trusted: a wrong one can only make the proof
+fail.
 
 As in the specification, ``m`` is the setup, ``s`` a state, ``c`` a client, and ``i`` or ``n`` a node. Public names and
 messages call the abstract protocol "page".

@@ -1,4 +1,4 @@
-"""Explore the disks of several masters under ``hammer2_spec.replication.mounting_model``, while new generations reach them.
+"""Explore the disks of several masters under ``mounting_model``, while new generations reach them.
 
 A *visit* is all that one client does to one disk, from the mount until it stops. It depends on the other disks only
 through what they have confirmed, so whole visits are interleaved. A disk that gets no visit is absent.

@@ -7,8 +7,8 @@ detailed state packs tids and sets of writes into integers, so they are unpacked
 
 from collections.abc import Iterator, Sequence
 
+from hammer2_proofs.replication.survival.notation import shown
 from hammer2_proofs.replication.survival.relation import writes_in
-from hammer2_proofs.replication.survival.small import shown
 from hammer2_spec.replication import survival as abstract
 from hammer2_spec.replication.protocol.state import (
     Client,

@@ -1,4 +1,4 @@
-"""When a state of ``hammer2_spec.replication.protocol`` stands for a state of the abstract protocol. Written in the dialect.
+"""When a state of the detailed protocol stands for a state of the abstract one. Written in the dialect.
 
 Slaves, reachability, eligibility and the order of work have no abstract counterpart. Neither has an idle client:
 its counterpart has simply stopped.

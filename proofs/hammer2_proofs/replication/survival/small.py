@@ -16,8 +16,9 @@ from hammer2_proofs.engines.smt.obligations import NotReproduced
 from hammer2_proofs.engines.smt.unbounded import Domain, Element, Subset, Table
 from hammer2_proofs.engines.smt.values import Members, Truth, concrete, concrete_truth, conjunction, rebuilt, same_truth
 from hammer2_proofs.replication.survival.logic import CLIENT, EPOCH, MAJORITY, MASTER, TID, WRITE, epoch_of, members
+from hammer2_proofs.replication.survival.notation import shown
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication.survival import Client, Master, Phase, State, Tid, Version
+from hammer2_spec.replication.survival import Client, Master, Phase, State, Tid
 
 Model = Callable[[z3.ExprRef], z3.ExprRef]
 MASTERS: Final = 3
@@ -96,17 +97,6 @@ class Reader:
             return rebuilt(x, [self(part) for part in x])
         value = concrete(x, self._model)
         return frozenset(value.holds) if isinstance(value, Members) else value
-
-
-def shown(x: object) -> str:
-    """Format a value of the abstract protocol."""
-    if isinstance(x, Tid):
-        return f"{x.epoch}.{x.sequence}"
-    if isinstance(x, Version):
-        return f"{shown(x.tid)} {shown(x.writes)}"
-    if isinstance(x, frozenset):
-        return "{" + ", ".join(map(shown, sorted(x))) + "}"
-    return str(x)
 
 
 def _changes(name: str, old: Master | Client, new: Master | Client) -> Iterator[str]:

@@ -8,37 +8,11 @@
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
+from hammer2_proofs.support.promises import Promise
 from hammer2_spec.vocabulary import INODE_BYTES
 
 Contents = dict[tuple[str, str], bytes]
 """By snapshot label and file name. The live files have the empty label; the empty name marks a snapshot."""
-
-
-class Violation(AssertionError):
-    """The store broke a guarantee."""
-
-
-def require(condition: object, message: str) -> None:
-    """Raise Violation unless the condition holds."""
-    if not condition:
-        __tracebackhide__ = True  # the caller identifies the failure
-        raise Violation(message)
-
-
-class Promise(NamedTuple):
-    """A guarantee of the store, which a checker names in its failures."""
-
-    text: str
-
-    def broken(self, message: str) -> Violation:
-        """Return the failure for an observation. The message names the file or node, and what was expected."""
-        return Violation(f"{message}\nBroken promise: {self.text}.")
-
-    def require(self, condition: object, message: str) -> None:
-        """Raise Violation unless the condition holds."""
-        if not condition:
-            __tracebackhide__ = True  # the caller identifies the failure
-            raise self.broken(message)
 
 
 LINEARIZABLE: Final = Promise("every answer fits one order of the changes, in which no refused change happens")

@@ -2,7 +2,8 @@
 
 No other action reads its state, so it is not part of a quorum, not a resync target, and exempt from convergence.
 This is the original's design, which has no merge, and event logs may use it. To this protocol, the store's own soft
-masters are slaves: they keep their writes outside the replicated tree, by the rules of ``hammer2_spec.replication.merging``.
+masters are slaves: they keep their writes outside the replicated tree, by the rules of
+``hammer2_spec.replication.merging``.
 
 ``s`` is the state, ``c`` the index of a client and ``k`` that of a soft master.
 """

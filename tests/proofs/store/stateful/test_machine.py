@@ -21,11 +21,12 @@ from hammer2_proofs.store.stateful import __main__ as command
 from hammer2_proofs.store.stateful import scenarios
 from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, exposes, injected, stored
 from hammer2_proofs.store.stateful.machine import ClusterMachine
-from hammer2_proofs.store.stateful.model import READ, Change, Model, Violation
+from hammer2_proofs.store.stateful.model import READ, Change, Model
 from hammer2_proofs.store.stateful.programs import Program, drawn
 from hammer2_proofs.store.stateful.scenarios import RULES
 from hammer2_proofs.store.stateful.simulator import scheduler, thresholds
 from hammer2_proofs.store.stateful.system import System
+from hammer2_proofs.support.promises import Violation
 from tests.support.paths import ROOT
 
 

@@ -8,10 +8,11 @@ import pytest
 from hammer2_proofs.engines.mutation.injection import Edit
 from hammer2_proofs.engines.mutation.injection import injected as edited
 from hammer2_proofs.store.stateful.injected_bugs import injected
-from hammer2_proofs.store.stateful.model import LINEARIZABLE, Violation
+from hammer2_proofs.store.stateful.model import LINEARIZABLE
 from hammer2_proofs.store.stateful.programs import Program, drawn, exhaustive
 from hammer2_proofs.store.stateful.scenarios import Setup
 from hammer2_proofs.store.stateful.system import System
+from hammer2_proofs.support.promises import Violation
 
 PUT = ("change", ("put", "aa"))
 SETTLE = ("idle", (0.1,))

@@ -1,80 +1,19 @@
-"""The promise of the proof: the disks, acknowledgements and reads of all processes are a run of ``survival.py``.
+"""The promise of the proof: the disks, acknowledgements and reads of all processes are a run of ``survival.py``."""
 
-Promises and headers are taken from the masters' disks, and the steps of the clients are inferred from them. Unlike in
-the abstract protocol, several versions may be on their way to one master, so each version has its own client.
-
-In the names below, *page* means the abstract protocol. A *record* is the write that admits a replacement disk.
-"""
-
-from collections.abc import Callable, Collection
-from typing import Any, Final, NamedTuple
+from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.lineage import last_write
-from hammer2_cluster.storage.tree.promises import EPOCH_BITS
-from hammer2_proofs.replication.survival.small import shown
-from hammer2_proofs.store.stateful.model import Promise, Violation
+from hammer2_proofs.replication.traces import Committed, Flushed, Observation, PageRun, Promised, Read, Replaced, tid_of
 from hammer2_proofs.store.stateful.simulator.audit import Disk
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_spec.replication import survival as page
-from hammer2_spec.replication.survival import Epoch, Tid, Write
-
-PROMISE: Final = Promise("the disks, acknowledgements and reads are a run of the proved protocol")
-
-
-class Promised(NamedTuple):
-    """A promise has reached a master's disk."""
-
-    node: int
-    epoch: Epoch
-
-
-class Flushed(NamedTuple):
-    """A master's disk has confirmed another version."""
-
-    node: int
-    tid: Tid
-    last_write: Tid
-    """The tid under which its content was first proposed."""
-    records: frozenset[bytes]
-    """The volume ids of the replacement disks that it records."""
-
-
-class Replaced(NamedTuple):
-    """A master has got a blank disk."""
-
-    node: int
-    volume_id: bytes
-
-
-class Committed(NamedTuple):
-    """A client has ended a recovery, or acknowledged a write."""
-
-    tid: Tid
-
-
-class Read(NamedTuple):
-    """A client has decided to read a version."""
-
-    tid: Tid
-
-
-Observation = Promised | Flushed | Replaced | Committed | Read
-_DECISIONS: Final = {
-    page.Phase.WRITE: "the write was acknowledged",
-    page.Phase.RECOVER: "the recovery was completed",
-    page.Phase.READ: "the read was served",
-}
-
-
-def _tid(on_disk: int) -> Tid:
-    return Tid(Epoch(on_disk >> EPOCH_BITS), on_disk % (1 << EPOCH_BITS))
+from hammer2_spec.replication.survival import Epoch
 
 
 def _flushed(n: int, disk: Disk) -> Flushed:
@@ -82,158 +21,7 @@ def _flushed(n: int, disk: Disk) -> Flushed:
     inodes = version.live.inodes() if version.live else {}
     names = (InodeData.read(inode.data).name for key, inode in inodes.items() if key < version.header.nodes)
     records = frozenset(bytes.fromhex(name.decode()) for name in names)
-    return Flushed(n, _tid(version.tid), _tid(last_write(version.header.lineage)), records)
-
-
-class PageRun:
-    """Explains each observation by steps of the abstract protocol. Raises Violation if a step is refused.
-
-    As in the abstract protocol, ``n`` is the index of a master and ``c`` that of a client.
-    """
-
-    def __init__(self, masters: int, first: Flushed, promised: Epoch) -> None:
-        """Start with masters that all hold one version."""
-        version = page.Version(first.tid, frozenset())
-        self.state = page.State((page.Master(promised, version, version),) * masters, ())
-        self._start: Final = masters, first, promised
-        self._observations: Final[list[Observation]] = []
-        self._writes: Final[dict[Tid | bytes, Write]] = {}
-        self._last_writes: Final = {first.tid: first.last_write}
-        self._candidates: Final[dict[Epoch, list[int]]] = {}
-        """For each epoch, a client for each promise. The winner is formed from those that it can have counted."""
-        self._writers: Final[dict[Tid, int]] = {}
-        self._readers: Final[dict[Tid, int]] = {}
-        for n in range(masters):
-            self._confirm(n)
-
-    def follow(self, observation: Observation) -> None:
-        """Take the steps for an observation."""
-        self._observations.append(observation)
-        match observation:
-            case Promised(n, epoch):
-                c = self._add(page.Client())
-                self._candidates.setdefault(epoch, []).append(c)
-                self._take(page.elect, c, epoch)
-                self._take(page.promise, c, n)
-            case Flushed():
-                self._flush(observation)
-            case Replaced(n, volume_id):
-                self._take(page.lose_disk, n, self._write(volume_id))
-            case Committed(tid):
-                self._commit(self._client_of(self._writers, tid))
-            case Read(tid):
-                self._commit(self._client_of(self._readers, tid))
-
-    def without_flush(self, n: int, tid: Tid) -> "PageRun":
-        """Return the run in which a flush never happened. A mount may undo one only if nothing has counted it."""
-        run = PageRun(*self._start)
-        try:
-            for observation in self._observations:
-                if not (isinstance(observation, Flushed) and (observation.node, observation.tid) == (n, tid)):
-                    run.follow(observation)
-        except Violation as violation:
-            raise Violation(f"master {n} gives up version {shown(tid)}, and without it {violation}") from None
-        return run
-
-    def _take(self, action: Callable[..., page.State | None], *arguments: Any) -> None:  # noqa: ANN401 - any action
-        if (after := action(self.state, *arguments)) is None:
-            raise PROMISE.broken(self._refusal(action, *arguments))
-        self.state = after
-
-    def _refusal(self, action: Callable[..., object], *arguments: Any) -> str:  # noqa: ANN401 - the protocol's
-        """Say why the protocol refuses a step."""
-        named = dict(zip(action.__code__.co_varnames[1:], arguments, strict=False))
-        masters = len(self.state.masters)
-        client = self.state.clients[named["c"]] if "c" in named else page.Client()
-        master = self.state.masters[named.get("n", 0)]
-        node = f"master {named.get('n')}"
-
-        def too_few(votes: Collection[int]) -> str:
-            return f"{len(votes)} of {masters} masters {sorted(votes)}; expected at least {masters // 2 + 1}"
-
-        match action:
-            case page.commit:
-                return f"version {shown(client.version.tid)}: {_DECISIONS[client.phase]} on {too_few(client.votes)}"
-            case page.win:
-                promises = too_few(page.voters(self.state, client))
-                return f"epoch {client.epoch} began with a version that fits the promises of {promises}"
-            case page.promise if master.blank:
-                return f"{node} promised epoch {client.epoch} on a new disk; expected no promise until it is filled"
-            case page.promise:
-                return f"{node} promised epoch {client.epoch}; expected one above its last, {master.promised}"
-            case page.accept:
-                least = f"epoch {master.promised}, which it has promised, or its version {shown(master.disk.tid)}"
-                return f"{node} stored version {shown(master.incoming.tid)}; expected none below {least}"
-            case page.refill:
-                return f"the new disk of {node} got version {shown(master.incoming.tid)}; expected one that records it"
-        return f"the step {action.__name__} is refused for {named}, with {client} and {master}"
-
-    def _write(self, name: Tid | bytes) -> Write:
-        """Return the abstract protocol's number for a write or a record."""
-        return self._writes.setdefault(name, Write(len(self._writes)))
-
-    def _add(self, client: page.Client) -> int:
-        self.state = self.state._replace(clients=(*self.state.clients, client))
-        return len(self.state.clients) - 1
-
-    def _client_of(self, clients: dict[Tid, int], tid: Tid) -> int:
-        if tid not in clients:
-            raise PROMISE.broken(f"version {shown(tid)} counts as committed, and has reached no master's disk")
-        return clients[tid]
-
-    def _commit(self, c: int) -> None:
-        if self.state.clients[c].phase not in (page.Phase.READY, page.Phase.IDLE):
-            self._take(page.commit, c)
-
-    def _flush(self, flushed: Flushed) -> None:
-        n = flushed.node
-        tid = flushed.tid
-        if tid not in self._writers:
-            self._last_writes[tid] = flushed.last_write
-            is_won = any(earlier.epoch == tid.epoch for earlier in self._writers)
-            self._writers[tid] = self._begin(flushed) if is_won else self._win(flushed)
-        c = self._writers[tid]
-        if self.state.masters[n].blank:
-            self._commit(c)
-            self._take(page.resync, c, n)
-            self._take(page.refill, n)
-        else:
-            self._take(page.send, c, n)
-            self._take(page.accept, n)
-            self._take(page.flush, n)
-        self._take(page.confirm, c, n)
-        self._confirm(n)
-
-    def _confirm(self, n: int) -> None:
-        """Let a master confirm its version to the reader of that version."""
-        if (tid := self.state.masters[n].disk.tid) not in self._readers:
-            self._readers[tid] = self._add(page.Client())
-            self._take(page.read, self._readers[tid], n)
-        self._take(page.confirm, self._readers[tid], n)
-
-    def _win(self, first: Flushed) -> int:
-        """Win an epoch with the promises that report nothing newer than the content of its first version."""
-        candidates = [self.state.clients[c] for c in self._candidates.get(first.tid.epoch, ())]
-        same = [
-            candidate.prior for candidate in candidates if self._last_writes[candidate.prior.tid] == first.last_write
-        ]
-        prior = max(same, key=lambda version: version.tid, default=page.EMPTY)
-        counted = [candidate for candidate in candidates if candidate.prior.tid <= prior.tid]
-        votes = frozenset(n for candidate in counted for n in candidate.votes)
-        later = frozenset(record for candidate in counted for record in candidate.later)
-        c = self._add(page.Client(page.Phase.ELECT, first.tid.epoch, prior=prior, votes=votes, later=later))
-        self._take(page.win, c, first.tid)
-        return c
-
-    def _begin(self, flushed: Flushed) -> int:
-        """Propose a write after the version before it, which must be committed."""
-        tid = flushed.tid
-        previous_writer = self._client_of(self._writers, tid._replace(sequence=tid.sequence - 1))
-        self._commit(previous_writer)
-        c = self._add(self.state.clients[previous_writer])
-        records = frozenset(map(self._write, sorted(flushed.records)))
-        self._take(page.begin, c, tid, records | {self._write(tid)})
-        return c
+    return Flushed(n, tid_of(version.tid), tid_of(last_write(version.header.lineage)), records)
 
 
 class Page:
@@ -267,13 +55,13 @@ class Page:
         self._notice_new_disks()
         if disk.tid < before.tid:
             self._world.events.met(Rare.UNDONE_FLUSH)
-            self._run = self._run.without_flush(n, _tid(before.tid))
+            self._run = self._run.without_flush(n, tid_of(before.tid))
         promise = Promised(n, Epoch(disk.promise or 0)) if disk.promise != before.promise else None
-        if promise and promise.epoch <= _tid(disk.tid).epoch:
+        if promise and promise.epoch <= tid_of(disk.tid).epoch:
             self._observe(promise)
         if disk.tid > before.tid:
             self._observe(_flushed(n, disk))
-        if promise and promise.epoch > _tid(disk.tid).epoch:
+        if promise and promise.epoch > tid_of(disk.tid).epoch:
             self._observe(promise)
 
     def _notice_new_disks(self) -> None:
@@ -286,6 +74,6 @@ class Page:
     def _acted(self, control: Control, action: str, indices: tuple[int, ...]) -> None:
         """Observe the actions with which the simulated clients acknowledge and read."""
         if action in (Action.READY, Action.ACKNOWLEDGE):
-            self._observe(Committed(_tid(control.now.client(indices[0]).tid)))
+            self._observe(Committed(tid_of(control.now.client(indices[0]).tid)))
         elif action in (Action.READ, Action.READ_AGAIN):
-            self._observe(Read(_tid(deref(control.now.agreed_tid(control.setup)))))
+            self._observe(Read(tid_of(deref(control.now.agreed_tid(control.setup)))))

@@ -20,7 +20,8 @@ from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.storage.files.directory import ExistsError, FilesystemError, NotFoundError, lock_again
 from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.tree.references import unaccounted
-from hammer2_proofs.store.stateful.model import Change, Model, require
+from hammer2_proofs.store.stateful.model import Change, Model
+from hammer2_proofs.support.promises import require
 from hammer2_spec.vocabulary import Lookup
 
 CLIENTS: Final = (1, 2)

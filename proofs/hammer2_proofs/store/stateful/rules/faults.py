@@ -16,7 +16,6 @@ from hammer2_cluster.core import timing
 from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_proofs.store.stateful.checks.answers import is_refused
-from hammer2_proofs.store.stateful.model import require
 from hammer2_proofs.store.stateful.rules.aiming import Aim
 from hammer2_proofs.store.stateful.rules.operations import Operations
 from hammer2_proofs.store.stateful.rules.run import Run
@@ -25,6 +24,7 @@ from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_proofs.store.stateful.simulator.points import READS, Point
 from hammer2_proofs.store.stateful.simulator.process import Resource
 from hammer2_proofs.store.stateful.simulator.world import Call
+from hammer2_proofs.support.promises import require
 
 Arguments = ParamSpec("Arguments")
 Rules = TypeVar("Rules", bound=Run)

@@ -14,7 +14,7 @@ from greenlet import getcurrent, greenlet
 
 from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import never
-from hammer2_proofs.store.stateful.model import Violation
+from hammer2_proofs.support.promises import Violation
 
 Arguments = ParamSpec("Arguments")
 

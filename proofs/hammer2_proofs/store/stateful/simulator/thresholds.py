@@ -14,18 +14,18 @@ from random import Random
 from types import ModuleType
 from typing import Final
 
-QUEUE_BYTES: Final = "storage.device.queued.QUEUE_BYTES"
+QUEUE_BYTES: Final = "store.device.queued.QUEUE_BYTES"
 MAX_VIEWS: Final = "store.network.views.MAX_VIEWS"
 SMALL_VALUES: Final[Mapping[str, tuple[float, ...]]] = {
-    "storage.files.file_data.RUN_BLOCKS": (1, 2),
-    "storage.tree.volume.WRITE_BEHIND_BYTES": (0, 1 << 16),
-    "replication.resynchronization.resync.CHECKPOINT_EVERY": (1, 2, 3),
-    "replication.disks.tree_diff.MAX_AT_ONCE": (2, 3),
+    "store.files.file_data.RUN_BLOCKS": (1, 2),
+    "store.tree.volume.WRITE_BEHIND_BYTES": (0, 1 << 16),
+    "store.replication.resynchronization.resync.CHECKPOINT_EVERY": (1, 2, 3),
+    "store.replication.disks.tree_diff.MAX_AT_ONCE": (2, 3),
     QUEUE_BYTES: (1 << 12, 1 << 15, 1 << 17),
-    "storage.device.queued.CACHE_BYTES": (1 << 12, 1 << 17),
-    "storage.device.queued.BATCH_BYTES": (1 << 12, 1 << 15),
-    "storage.device.cache._MISSES_BEFORE_READ_AHEAD": (2,),
-    "storage.device.frozen._MEMORY_BYTES": (1,),
+    "store.device.queued.CACHE_BYTES": (1 << 12, 1 << 17),
+    "store.device.queued.BATCH_BYTES": (1 << 12, 1 << 15),
+    "store.device.cache._MISSES_BEFORE_READ_AHEAD": (2,),
+    "store.device.frozen._MEMORY_BYTES": (1,),
     MAX_VIEWS: (3,),
     "core.timing.VIEW_SECONDS": (8.0,),
     "core.timing.LEASE_SECONDS": (1.0,),
@@ -36,7 +36,10 @@ SMALL_VALUES: Final[Mapping[str, tuple[float, ...]]] = {
     "store.api.client.pacing.STEPS_PER_BLOCK": (0,),
     "core.timing.COPY_SLICE_SECONDS": (0.002, 0.02),
 }
-"""The values to draw from, by the constant's dotted name in ``hammer2_cluster``."""
+"""The values to draw from, by the constant's dotted name in ``hammer2_cluster``.
+
+A saved failure holds a digest of these names, so they keep their released form when a module moves.
+"""
 _SHARE: Final = 0.35
 """The probability that a threshold is small in a run."""
 

@@ -19,13 +19,14 @@ from hammer2_cluster.replication.errors import ClusterError
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.store.api.cluster import Cluster
-from hammer2_proofs.store.stateful.model import Change, Model, require
+from hammer2_proofs.store.stateful.model import Change, Model
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version, newest_on
 from hammer2_proofs.store.stateful.simulator.contents import SIZE, aged_images, first_contents, first_images, records
 from hammer2_proofs.store.stateful.simulator.deployment import LONGEST_SECONDS, Deployment
 from hammer2_proofs.store.stateful.simulator.drives import Fuse
 from hammer2_proofs.store.stateful.simulator.process import Process
 from hammer2_proofs.store.stateful.simulator.thresholds import applied, draw_thresholds
+from hammer2_proofs.support.promises import require
 from hammer2_spec.vocabulary import PfsType
 
 Result = TypeVar("Result")
@@ -105,7 +106,7 @@ class World:
         self.soft_node: Final = self.nodes[-1] if disks == "laptop" and slaves else None
         self.thresholds: Final = draw_thresholds(rng)
         if disks == "zoned":
-            self.thresholds["storage.tree.freemap.FIRST_UNIT"] = _LAST_UNITS_OF_A_ZONE
+            self.thresholds["store.tree.freemap.FIRST_UNIT"] = _LAST_UNITS_OF_A_ZONE
         is_crowded = rng.random() < 0.25
         if disks == "aged":
             contents = first_contents(crowded=False) | records()
