@@ -15,7 +15,7 @@ from hammer2_proofs.original.votes.marked_runs import (
     with_other_arguments,
 )
 from hammer2_proofs.original.votes.outlines import OUTLINES
-from hammer2_proofs.original.votes.replay import Replay, observable
+from hammer2_proofs.original.votes.replay import Aftermath, Replay, observable
 from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES
 from hammer2_spec.original.votes.situation import Call, Result, Roster, Situation
 from hammer2_spec.original.votes.terms import is_counted, is_possible
@@ -56,7 +56,6 @@ def broken_rule(run: Run) -> tuple[str, str]:
         with recorded_decisions() as real:
             replay = Replay(*run)
             result = replay.result()
-        marked = replay.marked.copy()
         aftermath = None if run.marked is None else replay.aftermath()
         situation = run.as_outlined()
     except Exception as error:  # noqa: BLE001 - a wrong operation can raise anything
@@ -65,18 +64,12 @@ def broken_rule(run: Run) -> tuple[str, str]:
     for prop in PROPERTIES:
         if prop.second is None and operation in prop.operations and not prop.holds(situation, result):
             return prop.sentence, ""
-    if run.marked is not None and aftermath is not None:
-        modelled = modelled_marks(situation, run.marked, result, aftermath)
-        if modelled != aftermath.marked:
-            expected = "rules this write out" if modelled is None else f"has {sorted(modelled)}"
-            return MARKS, f"  in the end the marked nodes are {sorted(aftermath.marked)}, but the model {expected}"
-    return _difference_from_the_outline(run, result, marked, real)
+    return _difference_from_the_outline(run, result, aftermath, real)
 
 
 def _difference_from_the_outline(
-    run: Run, result: Result, marked: set[int], real: Sequence[Decision]
+    run: Run, result: Result, aftermath: Aftermath | None, real: Sequence[Decision]
 ) -> tuple[str, str]:
-    """marked: the marked nodes when the call returned."""
     call = Call(run.situation.call)
     outline = OUTLINES[OPERATION_OF[call]]
     try:
@@ -84,11 +77,15 @@ def _difference_from_the_outline(
             expected = observable(outline(run.as_outlined()), call)
     except Exception:  # noqa: BLE001 - an outline calls the real decisions, also where its operation skips them
         return OUTLINE, described_result("its outline", run.as_outlined(), outline)
-    if run.marked is not None:
-        expected = with_its_differences(run.situation, expected, result, marked)
+    if run.marked is not None and aftermath is not None:
+        modelled = modelled_marks(run.situation, run.marked, expected, aftermath.disconnected)
+        if modelled != aftermath.marked:
+            in_the_model = "rules this write out" if modelled is None else f"has {sorted(modelled)}"
+            return MARKS, f"  in the end the marked nodes are {sorted(aftermath.marked)}, but the model {in_the_model}"
+        expected = with_its_differences(run.situation, run.marked, expected, aftermath.disconnected)
         real = [decision for decision in real if decision.name not in with_other_arguments(run.situation)]
     if result != expected:
-        return OUTLINE, described_result("its outline", run.as_outlined(), outline)
+        return OUTLINE, described_result("its outline", run.as_outlined(), lambda _: expected)
     difference = first_difference(real, outlined, len(run.situation.nodes))
     return ARGUMENTS if difference else "", difference
 

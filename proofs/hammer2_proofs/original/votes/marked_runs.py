@@ -1,14 +1,14 @@
 """Relating a real run under ``repaired-3`` to the proofs. All of this is tested by ``comparison``, and not proved.
 
 The outlines know no marks. So a run with marks is compared with the outline in another situation, ``as_outlined``.
-The marks that it leaves are compared with those of ``mark_model``.
+The marks that it leaves are compared with those of ``mark_model``. Nothing here reads a real result.
 """
 
 from hammer2_cluster.original import votes
 from hammer2_cluster.original.resolve import resolve
 from hammer2_proofs.original.votes import mark_model, outlines
-from hammer2_proofs.original.votes.replay import Aftermath
-from hammer2_spec.original.decision.configuration import ABSENT
+from hammer2_proofs.original.votes.outlines import STEPS, Step
+from hammer2_spec.original.decision.configuration import ABSENT, Slot
 from hammer2_spec.original.semantics import REPAIRED_3
 from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes.marks import Event, Kind, State
@@ -18,8 +18,7 @@ from hammer2_spec.vocabulary import CLUSTER_RDOK, Error, PfsType
 
 CREATIONS = (Call.CREATE, Call.ATTACH)
 MARKING = (Call.MODIFY, Call.MODSYNC, Call.RESIZE, Call.RENAME, Call.DELETE, *CREATIONS)
-"""The calls that mark nodes before their last vote."""
-WRITES = (*MARKING, Call.SNAPSHOT)
+"""The calls that mark nodes."""
 
 
 def as_outlined(s: Situation, marked: set[int]) -> Situation:
@@ -83,44 +82,88 @@ def _with_only_its_soft_masters(s: Situation) -> Situation:
     return s._replace(nodes=nodes) if soft else s
 
 
-def with_its_differences(s: Situation, outlined: Result, real: Result, marked: set[int]) -> Result:
-    """Return the result of an outline, with the parts that ``repaired-3`` changes. marked: the marks after the call."""
-    if s.call == Call.LOAD:  # the members that it ignores stay in the cluster
-        return outlined._replace(members=real.members)
-    if s.call not in WRITES:
+def with_its_differences(s: Situation, marked: set[int], outlined: Result, disconnected: set[int]) -> Result:
+    """Return the result of an outline, with the parts that ``repaired-3`` changes. marked: the marks at the start."""
+    if s.call == Call.LOAD and outlined.end == End.SERVED:  # the members that it ignores stay in the cluster
+        return outlined._replace(members=_without(given_slots(s), marked | _failed_members(s)))
+    if s.call not in STEPS:
         return outlined
-    if outlined.end == End.REFUSED:  # its last vote may have fewer members, and so wait for others
-        return outlined._replace(is_decided=real.is_decided)
-    return outlined._replace(members=tuple(ABSENT if i in marked else slot for i, slot in enumerate(outlined.members)))
+    lacking = _lacking(s, outlined.used)
+    if outlined.end == End.SERVED:
+        return outlined._replace(members=_without(outlined.members, lacking))
+    step = STEPS[s.call](as_outlined(s, marked))
+    if _is_given_up(s, step, disconnected):
+        return outlined._replace(is_decided=step.is_in_time)
+    if s.call not in CREATIONS:  # those are refused before they mark any node
+        slots = (slot._replace(error=Error.INCOMPLETE) if i in lacking else slot for i, slot in enumerate(step.slots))
+        step = step._replace(slots=tuple(slots))
+    return outlined._replace(is_decided=outlines.stops_waiting(s, step))
+
+
+def _without(slots: tuple[Slot, ...], absent: set[int]) -> tuple[Slot, ...]:
+    return tuple(ABSENT if i in absent else slot for i, slot in enumerate(slots))
+
+
+def _failed_members(s: Situation) -> set[int]:
+    """Return the members of the written or loaded cluster that have an error before the call."""
+    if s.call == Call.CREATE:
+        return set()
+    return {i for i, node in enumerate(s.nodes) if (node.other if s.call == Call.ATTACH else node.member).error}
+
+
+def _groups(s: Situation) -> list[set[int]]:
+    """Return the hard nodes and the soft ones."""
+    return [{i for i, role in enumerate(s.roster.types) if role in roles} for roles in (REPLICAS, SOFT)]
+
+
+def _lacking(s: Situation, used: set[int]) -> set[int]:
+    """Return the nodes that lack a write which another node of their group has taken in time."""
+    return {i for nodes in _groups(s) if nodes & used and s.call in MARKING for i in nodes - used}
+
+
+def _is_given_up(s: Situation, step: Step, disconnected: set[int]) -> bool:
+    """membership._is_given_up. The cluster has an error and no member, or ``settle_write`` takes its soft masters."""
+    present = {i for i, slot in enumerate(step.slots) if slot.present}
+    if s.error and not present and s.call not in CREATIONS:
+        return True
+    held = (present | step.late | step.removed) - disconnected
+    soft = {i for i in held if s.roster.types[i] == PfsType.SOFT_MASTER}
+    return s.call != Call.MODIFY and bool(soft) and soft <= step.removed
 
 
 def with_other_arguments(s: Situation) -> tuple[str, ...]:
     """Return the decisions that ``repaired-3`` may call with other arguments than the outline does."""
-    if s.call in WRITES:
+    if s.call in STEPS:
         return "to_mark", "is_decided", "followed", "write_error"
     return ("sources",) if s.call == Call.LOAD and tid_of_the_focus(s) is None else ()
 
 
-def modelled_marks(s: Situation, marked: set[int], result: Result, real: Aftermath) -> set[int] | None:
-    """Return the marks that the model leaves if its nodes do as the real ones did, or None if it rules that out."""
+def modelled_marks(s: Situation, marked: set[int], outlined: Result, disconnected: set[int]) -> set[int] | None:
+    """Return the marks that the model leaves after the outline's write, or None if it rules that write out."""
     expected = marked.copy()
-    for roles in (REPLICAS, SOFT):
-        nodes = {i for i, role in enumerate(s.roster.types) if role in roles}
-        alike = (0,) * len(s.nodes)
-        state = State(nodes, marked & nodes, set(), alike, nodes)
-        failure = Event(
-            Kind.DISCONNECT_OR_FAILED_FLUSH, real.disconnected & nodes, set(), set(), set(), alike, alike, 0
-        )
-        state = mark_model.after(state, failure)
+    alike = (0,) * len(s.nodes)
+    for nodes in _groups(s):
+        failure = Event(Kind.DISCONNECT_OR_FAILED_FLUSH, disconnected & nodes, set(), set(), set(), alike, alike, 0)
+        state = mark_model.after(State(nodes, marked & nodes, set(), alike, nodes), failure)
         if s.call in MARKING:
-            whole, damaged = real.whole & nodes, real.damaged & nodes
-            write = Event(Kind.REFUSED_WRITE, nodes, whole, damaged, real.late & nodes, alike, alike, 0)
-            if result.end == End.SERVED and result.focus in nodes:
+            whole, damaged, late = (nodes & each for each in _effects(s, marked, disconnected))
+            write = Event(Kind.REFUSED_WRITE, nodes, whole, damaged, late, alike, alike, 0)
+            if outlined.end == End.SERVED and outlined.focus in nodes:
                 write = write._replace(kind=Kind.ACCEPTED_WRITE)
-            elif result.end != End.SERVED and s.call in CREATIONS:  # a scripted node can always undo it
+            elif outlined.end != End.SERVED and s.call in CREATIONS:  # a scripted node can always undo it
                 write = write._replace(kind=Kind.UNDONE_CREATE, whole=set(), damaged=set())
             if not marks.is_possible(state, write):
                 return None
             state = mark_model.after(state, write)
         expected |= state.marked | state.marking
     return expected
+
+
+def _effects(s: Situation, marked: set[int], disconnected: set[int]) -> tuple[set[int], set[int], set[int]]:
+    """Return the nodes that take the whole write, those that it damages, and the late ones among both."""
+    step = STEPS[s.call](as_outlined(s, marked))
+    written = step.writes - marked - disconnected - _failed_members(s)
+    if not step.used:  # the queued steps are withdrawn
+        written -= step.late
+    damaged = {i for i in written if s.nodes[i].error}
+    return step.used | (written - damaged), damaged, written & step.late

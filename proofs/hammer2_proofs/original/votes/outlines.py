@@ -220,6 +220,21 @@ class Write(NamedTuple):
     in_time: bool
 
 
+class Step(NamedTuple):
+    """A write after its step, and before its last vote."""
+
+    begun: Write
+    writes: set[int]
+    """The nodes that write their chain when they take the step, in time or later."""
+    used: set[int]
+    removed: set[int]
+    slots: tuple[Slot, ...]
+    late: set[int]
+    is_in_time: bool
+    """Whether all waits so far have ended by themselves."""
+    wanted: int | None
+
+
 def _begun(cluster: View, granted: int, able: set[int], under: set[int], in_time: bool) -> Write:
     """The functions of ``writes`` that begin one. able: the writable members. under: those of the parent."""
     return Write(cluster, granted_to(able & under, granted & CLUSTER_WROK), able & under, able - under, in_time)
@@ -227,6 +242,10 @@ def _begun(cluster: View, granted: int, able: set[int], under: set[int], in_time
 
 def write(s: Situation) -> Result:
     """modifying.modify and resize, and topology.rename and delete."""
+    return _ended(s, _step_of_a_write(s))
+
+
+def _step_of_a_write(s: Situation) -> Step:
     cluster, parents = given(s), _second(s, s.roster)
     able, under = usable_members(cluster, CLUSTER_WROK), writable_parents(parents)
     in_time = is_known(cluster) and (s.call == Call.MODIFY or is_known(parents))
@@ -234,11 +253,15 @@ def write(s: Situation) -> Result:
     if s.call in (Call.RESIZE, Call.RENAME):
         begun = _begun(cluster, s.flags & s.other_flags, able, under, in_time)
     unable = set() if s.call == Call.MODIFY else (able - under) | _unusable(_others(s))
-    return _ended(s, begun, _members(s), unable, s.focus)
+    return _step(s, begun, _members(s), unable, s.focus)
 
 
 def modsync(s: Situation) -> Result:
     """modifying.modsync."""
+    return _ended(s, _step_of_modsync(s))
+
+
+def _step_of_modsync(s: Situation) -> Step:
     cluster, focus = given(s), s.focus
     if needs_a_new_vote(s):  # FrontEnd.known
         verdict = _vote(s.roster, cluster.slots, s.flags)
@@ -246,28 +269,36 @@ def modsync(s: Situation) -> Result:
     able = usable_members(cluster, s.flags & CLUSTER_WROK)
     begun = _begun(cluster, s.flags & cluster.flags, able, able, is_known(cluster))
     source = {i for i, _ in enumerate(s.nodes) if i == s.focus}
-    result = _ended(s, begun._replace(sent=able - source), _members(s), _unusable(_members(s)), focus)
+    step = _step(s, begun._replace(sent=able - source), _members(s), _unusable(_members(s)), focus)
     connected = _heard(s, begun.in_time) | _silent(s, begun.in_time)
-    return result._replace(used=result.used | (source & connected))
+    return step._replace(used=step.used | (source & connected))
 
 
 def create(s: Situation) -> Result:
     """topology.create, of a new element and of a supplied one."""
+    return _ended(s, _step_of_create(s))
+
+
+def _step_of_create(s: Situation) -> Step:
     parents, supplied = given(s), _second(s, s.roster)
     able, under = usable_members(supplied, CLUSTER_WROK), writable_parents(parents)
     members = tuple(node.other if s.call == Call.ATTACH else Member(False, False, 0, 0) for node in s.nodes)
     begun = _begun(_view(s.roster, members, ClusterFlag.LOCKED, None), s.flags, under, under, is_known(parents))
     if s.call == Call.ATTACH:
         begun = _begun(supplied, s.flags & s.other_flags, able, under, is_known(supplied) and is_known(parents))
-    return _ended(s, begun, members, _unusable(_members(s)), s.focus)
+    return _step(s, begun, members, _unusable(_members(s)), s.focus)
 
 
 def snapshot(s: Situation) -> Result:
     """snapshot.snapshot_on_every_node."""
+    return _ended(s, _step_of_snapshot(s))
+
+
+def _step_of_snapshot(s: Situation) -> Step:
     cluster = given(s)
     able, under = usable_members(cluster, CLUSTER_WROK), writable_parents(_second(s, super_roots(s)))
     begun = _begun(cluster, s.granted & s.flags, able, under, is_known(cluster))
-    return _ended(s, begun, _members(s), _unusable(_members(s)) | _unusable(_others(s)), s.focus)
+    return _step(s, begun, _members(s), _unusable(_members(s)) | _unusable(_others(s)), s.focus)
 
 
 def has_enough_replies(roster: Roster, slots: tuple[Slot, ...], failed: set[int], late: set[int]) -> bool:
@@ -276,12 +307,13 @@ def has_enough_replies(roster: Roster, slots: tuple[Slot, ...], failed: set[int]
     return _stops(roster, marked, late)
 
 
-def _ended(s: Situation, begun: Write, members: tuple[Member, ...], unable: set[int], wanted: int | None) -> Result:
-    """writes.write_members and writes.end_write. unable: the members whose step fails before it reaches the chain."""
+def _step(s: Situation, begun: Write, members: tuple[Member, ...], unable: set[int], wanted: int | None) -> Step:
+    """writes.write_members, and the removal of the failed members. unable: those whose step fails before the chain."""
     heard, silent = _heard(s, begun.in_time), _silent(s, begun.in_time)
     tids = written_tids(s)
-    stepped = {i for i in begun.sent & heard if members[i].held or s.call == Call.CREATE}
-    written = {i for i in stepped - unable if not s.nodes[i].fails}
+    reached = {i for i in begun.sent if members[i].held or s.call == Call.CREATE}
+    writes = {i for i in reached - unable if not s.nodes[i].fails}
+    stepped, written = reached & heard, writes & heard
     used = {i for i in written if s.nodes[i].error == 0}
     late = (begun.sent | begun.cluster.late) & silent
     present = written | ((_held(members) & (heard | silent)) - late)
@@ -294,13 +326,32 @@ def _ended(s: Situation, begun: Write, members: tuple[Member, ...], unable: set[
     removed = (stepped - written) | begun.left_out
     failed = stepped - used if s.call == Call.MODIFY else removed
     has_replies = not begun.sent & silent or has_enough_replies(s.roster, replies, failed, late)
-
     slots = tuple(ABSENT if i in removed else slot for i, slot in enumerate(replies))
-    stops = _stops(s.roster, slots, late | (begun.left_out & silent)) and has_replies and begun.in_time
-    verdict = _vote(s.roster, slots, begun.cluster.flags)
-    error = write_error(verdict.flags, verdict.error, begun.granted)
-    result = _result(s.roster, slots, verdict, wanted)
-    return result._replace(end=End.SERVED if error == 0 else End.REFUSED, used=used, is_decided=stops)
+    awaited = late | (begun.left_out & silent)
+    return Step(begun, writes, used, removed, slots, awaited, has_replies and begun.in_time, wanted)
+
+
+def stops_waiting(s: Situation, step: Step) -> bool:
+    """Return whether a write ends without its deadline."""
+    return _stops(s.roster, step.slots, step.late) and step.is_in_time
+
+
+def _ended(s: Situation, step: Step) -> Result:
+    """The vote of writes.end_write."""
+    stops = stops_waiting(s, step)
+    verdict = _vote(s.roster, step.slots, step.begun.cluster.flags)
+    error = write_error(verdict.flags, verdict.error, step.begun.granted)
+    result = _result(s.roster, step.slots, verdict, step.wanted)
+    return result._replace(end=End.SERVED if error == 0 else End.REFUSED, used=step.used, is_decided=stops)
+
+
+STEPS: Final[Mapping[int, Callable[[Situation], Step]]] = {
+    **dict.fromkeys((Call.MODIFY, Call.RESIZE, Call.RENAME, Call.DELETE), _step_of_a_write),
+    **dict.fromkeys((Call.CREATE, Call.ATTACH), _step_of_create),
+    Call.MODSYNC: _step_of_modsync,
+    Call.SNAPSHOT: _step_of_snapshot,
+}
+"""The first part of the outline of each write. ``marked_runs`` derives the marks from it."""
 
 
 # ---- operations that call a single decision

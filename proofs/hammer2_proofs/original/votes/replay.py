@@ -26,11 +26,8 @@ _EDIT: Final = b"\x01" * INODE_BYTES
 class Aftermath(NamedTuple):
     """The nodes once they have all caught up with a call."""
 
-    whole: set[int]
-    damaged: set[int]
-    late: set[int]
-    """Those of the above that took their step after the call had returned."""
     disconnected: set[int]
+    """The nodes that the script has disconnected."""
     marked: set[int]
 
 
@@ -56,8 +53,9 @@ class Replay:
         self._situation = situation
         self._chains = Chains(situation)
         self._on = Client(self._chains, REPAIRED_2 if marked is None else REPAIRED_3)
-        self.marked = set() if self._chains.pfs is None else self._chains.pfs.behind
-        self.marked.update(marked or ())
+        self._first_marked = marked or set()
+        self._marked = set() if self._chains.pfs is None else self._chains.pfs.behind
+        self._marked.update(self._first_marked)
         self._given = self._cluster([node.member for node in situation.nodes], situation.flags)
         self._second = self._cluster([node.other for node in situation.nodes], situation.other_flags)
         self._given.error = situation.error
@@ -66,7 +64,6 @@ class Replay:
             self._given.focus = self._given.array[situation.focus].chain
         if situation.lost_tid is not None:
             self._given.lost_focus = self._chains.chain(0, situation.lost_tid)
-        self._first_held = self._held()
 
     def _cluster(self, members: Sequence[Member], flags: int) -> Cluster:
         cluster = self._chains.kmalloc()
@@ -116,11 +113,8 @@ class Replay:
 
     def aftermath(self) -> Aftermath:
         """Let the late nodes catch up, after ``result``."""
-        chains = self._chains
-        in_time = chains.used | chains.damaged
         self._on.let_all_catch_up()
-        whole = self._with_the_edit() if self._situation.call == Call.MODSYNC else chains.used
-        return Aftermath(whole, chains.damaged, (whole | chains.damaged) - in_time, self._on.disconnected, self.marked)
+        return Aftermath(self._on.disconnected, self._marked)
 
     def _observed(self, cluster: Cluster, end: End, *, is_decided: bool) -> Result:
         slots = locking.slots_of(self._on, cluster, len(self._situation.nodes))
@@ -140,7 +134,7 @@ class Replay:
             found, _ = self._call(lookups.lookup, self._given, 0, 0, 0, 0)
         else:
             found, _ = self._call(lookups.next, self._given, self._second, 0, 0, KEY_MAX, 0)
-        self._chains.used -= self.marked  # a late member on a marked node may search, but abstains
+        self._chains.used -= self._first_marked  # a late member on a marked node may search, but abstains
         if found is not None:
             return self._read(found, found.error)
         # After the search's vote has had a winner, the parent's own vote may still take its access.
@@ -213,13 +207,11 @@ class Replay:
         return error, supplied or self._chains.newest
 
     def _modsync(self) -> int:
-        for i, chain in self._held():
+        held = self._held()
+        for i, chain in held:
             chain.flags = 0 if self._situation.nodes[i].fails else ChainFlag.MODIFIED
         edited = locking.focus_of(self._given)
         edited.flags, edited.data = ChainFlag.MODIFIED, bytearray(_EDIT)
         error: int = self._call(modifying.modsync, self._given)
-        self._chains.used = self._with_the_edit()
+        self._chains.used = {i for i, chain in held if chain.data == _EDIT} - self._on.disconnected
         return error
-
-    def _with_the_edit(self) -> set[int]:
-        return {i for i, chain in self._first_held if chain.data == _EDIT} - self._on.disconnected

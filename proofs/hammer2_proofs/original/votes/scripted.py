@@ -22,7 +22,6 @@ class Chains:
     def __init__(self, situation: Situation) -> None:
         self.situation = situation
         self.used: set[int] = set()
-        self.damaged: set[int] = set()
         types, nmasters = situation.roster
         self.pfs = None if nmasters is None else Pfs(0, types + (PfsType.NONE,) * (MAXCLUSTER - len(types)), nmasters)
         self._ids = count(1)
@@ -64,7 +63,8 @@ class Chains:
             return True
         if not script.fails:
             chain.error = script.error
-            (self.damaged if script.error else self.used).add(node)
+            if not script.error:
+                self.used.add(node)
         return not script.fails
 
     # ---- the calls that the votes depend on

@@ -59,6 +59,41 @@ def test_the_runs_find_a_bug_that_needs_repaired_3(function, old, new, call):
         assert next(filter(None, map(comparison.failure_in, runs))).repairs == "repaired-3"
 
 
+UNREAD = "unread = members_to_load(on, cluster)"
+DROPS_MEMBERS = f"""{UNREAD}
+for i, chain in [*cluster.members()]:
+    if on.semantics.marked_nodes and i not in unread and chain is not cluster.focus:
+        cluster.array[i].chain = None"""
+RECHECK = "await recheck(on, *clusters)"
+WAITS_IN_VAIN = f"""{RECHECK}
+if on.semantics.marked_nodes and refusal(clusters[0], granted) and clusters[0].late():
+    await on.hear(lambda: False, clusters[0].late)"""
+
+
+@pytest.mark.parametrize(
+    "edit",
+    [
+        Edit("hammer2_cluster.original.data:load_async", UNREAD, DROPS_MEMBERS),
+        Edit("hammer2_cluster.original.membership:settle_write", RECHECK, WAITS_IN_VAIN),
+        Edit(
+            "hammer2_cluster.original.marks:Progress.mark",
+            "not self._slots_with(Effect.WHOLE, Effect.RUNNING) - marked",
+            "True",
+        ),
+    ],
+    ids=[
+        "a load drops members",
+        "a refused write waits for its deadline",
+        "an accepted write withdraws its queued steps",
+    ],
+)
+@pytest.mark.slow
+def test_no_expected_value_follows_a_wrong_result(edit):
+    with injected(edit):
+        failure = first_failure(step.RUNS, DEFAULT_SEED)
+    assert failure.repairs == "repaired-3"
+
+
 def test_a_wrong_outline_is_found_with_few_nodes():
     with injected(Edit("hammer2_proofs.original.votes.outlines:_resolved", "wanted", "None")):
         failures = map(comparison.failure_in, islice(comparison.random_runs(DEFAULT_SEED), step.RUNS))
