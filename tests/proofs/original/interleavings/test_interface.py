@@ -114,8 +114,9 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
     assert LOSSES in PARTS
     runs = [case.arguments for case in LOSSES.cases()]
     found = {(run["kind"], *run["nodes"], run["size"], run["timing"] == BETWEEN) for run in runs}
+    masters = {run["kind"]: run["form"].masters for run in runs}
     for name, kind in KINDS.items():
-        assert found >= set(product([name], range(sum(kind.nodes.values())), SIZES, [False, True]))
+        assert found >= set(product([name], range(masters[name] + sum(kind.followers.values())), SIZES, [False, True]))
     assert {kind.method for kind in KINDS.values()} == {
         name for name in vars(ReferenceCluster) if re.match(r"lock(_|$)", name)
     }
@@ -140,7 +141,6 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
             "self._engine.disks[0]",
         ),
         (OUTCOMES, "empty_base", "soft:SoftLock.modify", "base is not None", "base"),
-        (OUTCOMES, "a_late_snapshot", "stepping:SteppedEngine.step", "self._end_a_deadlock()", "False"),
         (OUTCOMES, "a_reference_of_a_reader", "edits:Edits._belongs_to_another_client", "self._shared", "False"),
         (command.Interface.UNEVEN, "convert", "calling:discard_replaced_tables", "destroy(child)", "pass"),
         (

@@ -1,5 +1,9 @@
 """Runs that are derived from the interface of the reference cluster, and require the results that its manual states.
 
+    forms        the circumstances on which no result may depend, and their choice
+    images       the disks from which a cluster in a form starts
+    clusters     a cluster in a form
+    elements     the types of element, and the operations that find and edit one
     kinds        the kinds of lock, and the sizes of the directory
     losses       each kind of lock meets the loss of each node
     outcomes     a statement of the manual as a function, and its runs

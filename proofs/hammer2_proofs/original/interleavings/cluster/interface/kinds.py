@@ -1,15 +1,10 @@
-"""The kinds of lock, and the clusters on which they are taken."""
+"""The kinds of lock, and the sizes of the directory."""
 
 from collections.abc import Mapping
-from functools import cache
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.reference import FILE_NAME, MAX_DATA_BYTES, LockedDirectory, LockedFile, ReferenceCluster, SoftLock
-from hammer2_cluster.reference.disk import Image
-from hammer2_cluster.reference.inspection import ClusterOnImages, StrictCluster, disks_of
-from hammer2_proofs.original.interleavings.cluster.interface.outcomes import heal
-from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_spec.vocabulary import SET_COUNT
+from hammer2_spec.vocabulary import SET_COUNT, PfsType
 
 AnyLock = LockedFile | LockedDirectory | SoftLock
 OLD: Final = b"old"
@@ -23,61 +18,45 @@ SIZES: Final[Mapping[str, Mapping[bytes, bytes]]] = {
 
 
 class Kind(NamedTuple):
-    """A method of the cluster with its options, and the numbers of nodes that give it a choice."""
+    """A method of the cluster with its options, and the other nodes that give it a choice beside the masters."""
 
     method: str
-    options: Mapping[str, object]
-    nodes: Mapping[str, int]
+    followers: Mapping[str, Any]
+    shared: bool = False
+    is_soft: bool = False
+    """Whether it locks the first follower alone."""
 
     @property
     def is_exclusive(self) -> bool:
         """Whether the lock allows changes."""
-        return self.method != "lock_read_only" and "shared" not in self.options
-
-    @property
-    def is_soft(self) -> bool:
-        """Whether it locks ``SOFT_MEMBER`` alone."""
-        return "soft" in self.options
+        return self.method != "lock_read_only" and not self.shared
 
     def take(self, cluster: ReferenceCluster, client: int = 0, *, queue: bool = False) -> AnyLock:
         """Ask for the lock."""
-        lock: AnyLock = getattr(cluster, self.method)(client, queue=queue, **self.options)
+        options: dict[str, object] = {"queue": queue}
+        if self.shared:
+            options["shared"] = True
+        if self.is_soft:
+            options["soft"] = sum(node.type is PfsType.MASTER for node in cluster.nodes)
+        lock: AnyLock = getattr(cluster, self.method)(client, **options)
         return lock
 
 
-SOFT_MEMBER: Final = 1
-_WITH_A_SLAVE: Final = {"masters": 3, "slaves": 1}
 ON_MASTERS: Final = {
-    "exclusive file": Kind("lock", {}, _WITH_A_SLAVE),
-    "shared file": Kind("lock", {"shared": True}, _WITH_A_SLAVE),
-    "exclusive directory": Kind("lock_directory", {}, _WITH_A_SLAVE),
-    "shared directory": Kind("lock_directory", {"shared": True}, _WITH_A_SLAVE),
-    "read-only master": Kind("lock_read_only", {}, {"masters": 3}),
+    "exclusive file": Kind("lock", {"slaves": 1}),
+    "shared file": Kind("lock", {"slaves": 1}, shared=True),
+    "exclusive directory": Kind("lock_directory", {"slaves": 1}),
+    "shared directory": Kind("lock_directory", {"slaves": 1}, shared=True),
+    "read-only master": Kind("lock_read_only", {}),
 }
 KINDS: Final = {
     **ON_MASTERS,
-    "read-only master and cache": Kind("lock_read_only", {}, {"masters": 1, "caches": 1}),
-    "read-only slave and caches": Kind("lock_read_only", {}, {"masters": 1, "slaves": 1, "caches": 2}),
-    "exclusive soft master": Kind("lock", {"soft": SOFT_MEMBER}, {"masters": 1, "soft_masters": 1}),
-    "shared soft master": Kind("lock", {"soft": SOFT_MEMBER, "shared": True}, {"masters": 1, "soft_masters": 1}),
-    "shared soft slave": Kind("lock", {"soft": SOFT_MEMBER, "shared": True}, {"masters": 1, "soft_slaves": 1}),
+    "read-only master and cache": Kind("lock_read_only", {"caches": 1}),
+    "read-only slave and caches": Kind("lock_read_only", {"slaves": 1, "caches": 2}),
+    "exclusive soft master": Kind("lock", {"soft_masters": 1}, is_soft=True),
+    "shared soft master": Kind("lock", {"soft_masters": 1}, shared=True, is_soft=True),
+    "shared soft slave": Kind("lock", {"soft_slaves": 1}, shared=True, is_soft=True),
 }
-
-
-def cluster_of(links: bool, size: str = "small", /, clients: int = 2, **nodes: int) -> ReferenceCluster:
-    """Return a cluster whose nodes are in sync, with the entries on their disks and not in their memory."""
-    return ClusterOnImages(_images(size, **nodes), links=links, clients=clients, crash_seed=DEFAULT_SEED, **nodes)
-
-
-@cache
-def _images(size: str, /, **nodes: Any) -> list[Image]:  # noqa: ANN401 - passed on unchanged
-    with StrictCluster(**nodes) as cluster:
-        with cluster.lock_directory() as directory:
-            directory.delete(FILE_NAME)
-            for name, data in SIZES[size].items():
-                directory.create(name, data)
-        heal(cluster)
-        return [disk.durable for disk in disks_of(cluster)]
 
 
 def read(lock: AnyLock) -> bytes:

@@ -27,13 +27,20 @@ from hammer2_cluster.reference import (
 )
 from hammer2_cluster.reference.cluster import MAX_MESSAGES
 from hammer2_cluster.reference.inspection import disks_of
+from hammer2_proofs.original.interleavings.cluster.interface.clusters import ClusterInForm, own_entries
+from hammer2_proofs.original.interleavings.cluster.interface.forms import (
+    SPACE_FOR_ENTRIES,
+    Form,
+    Only,
+    cheapest_form,
+    covering_runs,
+)
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import (
     KINDS,
     NEW,
+    ON_MASTERS,
     SIZES,
-    SOFT_MEMBER,
     AnyLock,
-    cluster_of,
     modify,
 )
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Mismatch, Outcome, expect, heal
@@ -46,9 +53,17 @@ ON_ITS_LINK: Final = "on its link"
 BETWEEN: Final = "between calls"
 TIMINGS: Final = (AT_ITS_DISK, ON_ITS_LINK, BETWEEN)
 _SPARE_MASTER: Final = 2
+_SOFT_MEMBER: Final = 1
 _DRAWS: Final = 10_000
 _AT_EVERY_MOMENT: Final = (("shared directory", [_SPARE_MASTER, 0]), ("read-only slave and caches", [1]))
 """A reader loses a node that it needs. No commit follows that would show if it took the loss for an absent entry."""
+_LIMITS: Final = (
+    Only("masters", [3], "the lost nodes have numbers").when(kind=ON_MASTERS),
+    Only("masters", [1], "the lost nodes have numbers").when(kind=KINDS.keys() - ON_MASTERS.keys()),
+    SPACE_FOR_ENTRIES.when(kind=["exclusive directory", "exclusive soft master"]),
+    Only("restarts", [False], "a restart would add moments to the first call"),
+    Only("links", [False], "the moment decides"),
+)
 
 
 class Moment(NamedTuple):
@@ -62,10 +77,10 @@ class Moment(NamedTuple):
 class _Life:
     """The calls of one lock, and the results that they must have."""
 
-    def __init__(self, cluster: ReferenceCluster, kind: str, size: str) -> None:
+    def __init__(self, cluster: ClusterInForm, kind: str, size: str) -> None:
         self._cluster: Final = cluster
         self._kind: Final = KINDS[kind]
-        self._masters: Final = range(self._kind.nodes["masters"])
+        self._masters: Final = range(cluster.form.masters)
         self._entries: Final = dict(SIZES[size])
         self._retained: int | None = None
         self.lock: AnyLock | None = None
@@ -94,7 +109,7 @@ class _Life:
         """Note the nodes that are down, and return whether the lock has all that it needs."""
         self.lost.update(node for node, disk in enumerate(disks_of(self._cluster)) if not disk.has_power)
         if self._kind.is_soft:
-            return SOFT_MEMBER not in self.lost
+            return _SOFT_MEMBER not in self.lost
         if isinstance(self.lock, ReadOnlyLock):
             return self._retained not in (None, *self.lost)
         return len(set(self._masters) - self.lost) >= majority_of(len(self._masters))
@@ -147,7 +162,7 @@ class _Life:
         if lock.state is not LockState.HELD or not is_served:
             expect((quorum, focus, access), ((), None, set()))
         elif self._kind.is_soft:
-            expect((quorum, focus, access), ((), SOFT_MEMBER, {"RDSOFT"}))
+            expect((quorum, focus, access), ((), _SOFT_MEMBER, {"RDSOFT"}))
         elif isinstance(lock, ReadOnlyLock):
             expect((quorum, lock.retained, access), ((), self._retained, {"RDSOFT"}))
             expect(focus, self._retained, *self._left(PfsType.CACHE))
@@ -157,7 +172,7 @@ class _Life:
 
     def _read(self, lock: AnyLock) -> None:
         if isinstance(lock, LockedDirectory):
-            self._attempt(lambda: expect(lock.entries(), self._entries), NoQuorumError)
+            self._attempt(lambda: expect(own_entries(lock.entries()), self._entries), NoQuorumError)
         else:
             self._attempt(lambda: expect(lock.data, self._entries[FILE_NAME]), NoQuorumError)
 
@@ -191,10 +206,10 @@ class _Life:
 
 
 @cache
-def _moments(kind: str, size: str) -> dict[tuple[int, str], list[Moment]]:
+def _moments(kind: str, size: str, form: Form) -> dict[tuple[int, str], list[Moment]]:
     """Return the moments by node and by timing."""
     moments: dict[tuple[int, str], list[Moment]] = defaultdict(list)
-    with cluster_of(True, size, clients=1, **KINDS[kind].nodes) as cluster:
+    with ClusterInForm(form._replace(links=True), size, clients=1, **KINDS[kind].followers) as cluster:
         for number, call in enumerate(_Life(cluster, kind, size).calls()):
             phases: dict[int, set[Phase]] = defaultdict(set)
             for node, disk in enumerate(disks_of(cluster)):
@@ -210,7 +225,7 @@ def _moments(kind: str, size: str) -> dict[tuple[int, str], list[Moment]]:
 
 
 def a_lock_serves_while_it_has_its_nodes(
-    kind: str, size: str, nodes: Sequence[int], timing: str, draw: int | None
+    kind: str, size: str, nodes: Sequence[int], timing: str, draw: int | None, form: Form | None = None
 ) -> None:
     """A call fails exactly without its quorum or its one member, and only an unlock stores a change.
 
@@ -218,13 +233,14 @@ def a_lock_serves_while_it_has_its_nodes(
     None takes each in turn. If the node has no moment of this timing, it is lost at one of the next timing that it has.
     """
     *down, node = nodes
-    of_each_timing = [_moments(kind, size)[node, each] for each in (timing, *TIMINGS)]
+    form = form or cheapest_form(_LIMITS, {"kind": kind})
+    of_each_timing = [_moments(kind, size, form)[node, each] for each in (timing, *TIMINGS)]
     moments = next(filter(None, of_each_timing))
     dice = Random(draw or 0)  # noqa: S311 - a test must repeat its draws
     for moment in moments if draw is None else [dice.choice(moments)]:
         restart_cpu_limit()
         links = moment.after is not None or dice.choice([False, True])
-        with cluster_of(links, size, clients=1, **KINDS[kind].nodes) as cluster:
+        with ClusterInForm(form._replace(links=links), size, clients=1, **KINDS[kind].followers) as cluster:
             for other in down:
                 cluster.fail(other)
             life = _Life(cluster, kind, size)
@@ -240,7 +256,7 @@ def a_lock_serves_while_it_has_its_nodes(
             expect(life.lost, set(nodes))
             expect([*cluster.locks, *cluster.soft_locks, *cluster.leaks()], [])
             heal(cluster)
-            pending = cluster.pending(SOFT_MEMBER) if KINDS[kind].is_soft else {}
+            pending = cluster.pending(_SOFT_MEMBER) if KINDS[kind].is_soft else {}
             expect(cluster.entries(0) | pending, *life.possible)
             if life.lock is not None:
                 with KINDS[kind].take(cluster) as again:
@@ -261,9 +277,13 @@ def _call_with_a_loss(cluster: ReferenceCluster, call: Callable[[], None], node:
 def losses(seed: int, *, deep: bool) -> Iterator[Outcome]:
     """Yield a loss between calls and one inside a call for each kind, node and size. A deep run has every moment."""
     dice = Random(seed)  # noqa: S311 - a test must repeat its draws
+    situations = [{"kind": name, "size": size} for name, size in product(KINDS, SIZES)]
+    runs = covering_runs(str(seed), situations, _LIMITS, deep=deep)
+    forms = {(situation["kind"], situation["size"]): form for situation, form in runs}
     for name, kind in KINDS.items():
-        lost_nodes = [[node] for node in range(sum(kind.nodes.values()))]
-        if kind.nodes["masters"] > _SPARE_MASTER:
+        masters = forms[name, "small"].masters
+        lost_nodes = [[node] for node in range(masters + sum(kind.followers.values()))]
+        if masters > _SPARE_MASTER:
             lost_nodes.append([_SPARE_MASTER, 0])
         for (row, nodes), (column, size) in product(enumerate(lost_nodes), enumerate(SIZES)):
             inside = ON_ITS_LINK if (row + column) % 2 else AT_ITS_DISK
@@ -274,4 +294,4 @@ def losses(seed: int, *, deep: bool) -> Iterator[Outcome]:
                 draws.update(dict.fromkeys([AT_ITS_DISK, ON_ITS_LINK]))
             for timing, draw in draws.items():
                 arguments = {"kind": name, "size": size, "nodes": nodes, "timing": timing, "draw": draw}
-                yield Outcome(a_lock_serves_while_it_has_its_nodes, arguments)
+                yield Outcome(a_lock_serves_while_it_has_its_nodes, {**arguments, "form": forms[name, size]})

@@ -1,19 +1,28 @@
 """A *statement* is a function that brings about a situation of the manual, and requires the documented result."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import wraps
 from inspect import signature
 from itertools import product
 from typing import Final, NamedTuple
 
 from hammer2_cluster.reference import NodeState, ReferenceCluster
 from hammer2_cluster.reference.inspection import miscounts_of, trees_of
+from hammer2_proofs.original.interleavings.cluster.interface.forms import (
+    Arguments,
+    Form,
+    Only,
+    cheapest_form,
+    covering_runs,
+)
 from hammer2_proofs.original.interleavings.failures import Failure, failure_of
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.support.cpu_timer import cpu_limit
 
 _CPU_SECONDS: Final = 30
 """A run that takes longer has an endless loop."""
+_Check = Callable[..., None]
 
 
 class Mismatch(AssertionError):
@@ -23,15 +32,16 @@ class Mismatch(AssertionError):
 class Outcome(NamedTuple):
     """One run of a statement."""
 
-    check: Callable[..., None]
-    arguments: Mapping[str, object]
+    check: _Check
+    arguments: Arguments
 
     def __repr__(self) -> str:
         return f"{self.check.__name__}({', '.join(f'{name}={value!r}' for name, value in self.arguments.items())})"
 
     def failure(self) -> Failure | None:
         """Run the statement, and return its failure, if any."""
-        return failure_of(self._run, f"from {self.check.__module__} import {self.check.__name__}\n{self!r}")
+        imports = [f"from {each.__module__} import {each.__name__}" for each in (Form, self.check)]
+        return failure_of(self._run, "\n".join([*imports, repr(self)]))
 
     def _run(self) -> None:
         try:
@@ -41,30 +51,55 @@ class Outcome(NamedTuple):
             raise violation(self.check.__name__, str(mismatch)) from mismatch
 
 
+class _Statement(NamedTuple):
+    check: _Check
+    combinations: Sequence[Arguments]
+    limits: Sequence[Only]
+    is_long: bool
+
+    def runs(self, *, deep: bool) -> list[tuple[Arguments, Form]]:
+        """A long statement has only its cheapest form in the standard run, and its covering forms in the deep one."""
+        if self.is_long and not deep:
+            return [(arguments, cheapest_form(self.limits, arguments)) for arguments in self.combinations]
+        return covering_runs(self.check.__name__, self.combinations, self.limits, deep=deep and not self.is_long)
+
+
 class Statements:
     """The statements of one topic."""
 
     def __init__(self) -> None:
-        self._choices: Final[dict[Callable[..., None], dict[str, list[object]]]] = {}
+        self._statements: Final[list[_Statement]] = []
 
-    def __call__(self, **choices: Iterable[object]) -> Callable[[Callable[..., None]], Callable[..., None]]:
-        """Return a decorator that adds a statement, with the values of each argument. ``links`` needs none."""
+    def __call__(self, *limits: Only, is_long: bool = False, **choices: Iterable[object]) -> Callable[[_Check], _Check]:
+        """Return a decorator that adds a statement, with the limits of its form and the values of each argument."""
+        combinations = [dict(zip(choices, values, strict=True)) for values in product(*choices.values())]
 
-        def add(check: Callable[..., None]) -> Callable[..., None]:
-            self._choices[check] = {name: list(values) for name, values in choices.items()}
-            return check
+        def add(check: _Check) -> _Check:
+            self._statements.append(_Statement(check, combinations, limits, is_long))
+            return _with_an_optional_form(check, limits)
 
         return add
 
     def outcomes(self, *, deep: bool) -> Iterator[Outcome]:
-        """Yield each combination of the values. Every other one has links, and a deep run takes the opposite."""
-        for check, choices in self._choices.items():
-            for positions in product(*(range(len(values)) for values in choices.values())):
-                arguments = {name: choices[name][position] for name, position in zip(choices, positions, strict=True)}
-                if "links" in signature(check).parameters and "links" not in choices:
-                    yield Outcome(check, {**arguments, "links": sum(positions) % 2 == deep})
-                elif not deep:
-                    yield Outcome(check, arguments)
+        """Yield the runs of each statement."""
+        for statement in self._statements:
+            for arguments, form in statement.runs(deep=deep):
+                yield Outcome(statement.check, {**arguments, "form": form})
+
+
+def _with_an_optional_form(check: _Check, limits: Sequence[Only]) -> _Check:
+    """A released program has no form, and may have ``links`` in its place. It gets the cheapest one."""
+    names = ["links" if name == "form" else name for name in signature(check).parameters]
+
+    @wraps(check)
+    def run(*values: object, **named: object) -> None:
+        arguments = dict(zip(names, values, strict=False), **named)
+        cheapest = cheapest_form(limits, arguments)
+        links = bool(arguments.pop("links", cheapest.links))
+        arguments.setdefault("form", cheapest._replace(links=links))
+        check(**arguments)
+
+    return run
 
 
 def expect(found: object, *allowed: object) -> None:

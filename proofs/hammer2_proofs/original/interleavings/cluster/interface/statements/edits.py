@@ -19,24 +19,32 @@ from hammer2_cluster.reference import (
 )
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.storage.tree.inode_data import OP_FLAGS_AT, TABLE_AT
+from hammer2_proofs.original.interleavings.cluster.interface.clusters import ClusterInForm
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
-    FILE,
     FREE_KEY,
     TEXT,
     TIME_AT,
     edit,
+    element_of,
     file_in,
+    find,
     make_block,
     make_inode,
     super_root,
     writable,
+)
+from hammer2_proofs.original.interleavings.cluster.interface.forms import (
+    A_SPARE_MASTER,
+    SPACE_FOR_ENTRIES,
+    Form,
+    Only,
+    plain_disks,
 )
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import (
     KINDS,
     NEW,
     OLD,
     SIZES,
-    cluster_of,
     modify,
     read,
     write,
@@ -52,31 +60,38 @@ from hammer2_spec.vocabulary import BrefFlag, OpFlag, PfsType
 
 statement: Final = Statements()
 _Calls = Callable[[LockedDirectory, op.Cluster], object]
-"""Calls under a lock on the directory, which get the file."""
+"""Calls under a lock on the directory, which get the element."""
+_THE_FILE: Final = Only("element", ["file"], "these calls use the name or the embedded data of the file")
+_TWO_COPIES: Final = Only("masters", (2, 3, 4, 5), "an edit of the only copy is on all nodes")
 _ROOT_FIELDS: Final = {"flags": OP_FLAGS_AT, "pfs_nmasters": 0x86, "pfs_type": 0x87, "pfs_clid": 0x90, "name": 0x100}
 
 
-def _without_modify(lock: Lock, file: op.Cluster) -> None:
-    lock.call(op.rdata, file).data[TEXT] = NEW
+def _without_modify(lock: Lock, element: op.Cluster) -> None:
+    text = element_of(element).text
+    lock.call(op.rdata, element).data[text] = NEW
 
 
-def _without_modsync(lock: Lock, file: op.Cluster) -> None:
-    writable(lock, file)[TEXT] = NEW
+def _without_modsync(lock: Lock, element: op.Cluster) -> None:
+    text = element_of(element).text
+    writable(lock, element)[text] = NEW
 
 
-def _in_a_callback(lock: Lock, file: op.Cluster) -> None:
+def _in_a_callback(lock: Lock, element: op.Cluster) -> None:
+    text = element_of(element).text
+
     def callback(load: Iocb) -> None:
-        deref(deref(load.chain).data)[TEXT] = NEW
+        deref(deref(load.chain).data)[text] = NEW
 
-    writable(lock, file)
-    lock.call(op.load_async, file, callback, None)
+    writable(lock, element)
+    lock.call(op.load_async, element, callback, None)
 
 
-def _of_outdated_data(lock: Lock, file: op.Cluster) -> None:
-    data = writable(lock, file)
-    lock.call(op.resize, None, lock.call(op.parent, file), file, 11, 0)
-    data[TEXT] = NEW
-    lock.call(op.modsync, file)
+def _of_outdated_data(lock: Lock, element: op.Cluster) -> None:
+    text = element_of(element).text
+    data = writable(lock, element)
+    lock.call(op.resize, None, lock.call(op.parent, element), element, 11, 0)
+    data[text] = NEW
+    lock.call(op.modsync, element)
 
 
 def _before_a_snapshot(lock: Lock, _file: op.Cluster) -> None:
@@ -90,9 +105,10 @@ def _taken_back_after_a_copy(lock: LockedDirectory, file: op.Cluster) -> None:
     writable(lock, file)[TEXT] = OLD
 
 
-def _of_every_blockref(field: str, value: int, lock: Lock, file: op.Cluster) -> None:
-    edit(lock, file, TABLE_AT, NEW)
-    for _, chain in file.members():
+def _of_every_blockref(field: str, value: int, lock: Lock, element: op.Cluster) -> None:
+    text = element_of(element).text
+    edit(lock, element, text.start, NEW)
+    for _, chain in element.members():
         setattr(chain.bref, field, value)
 
 
@@ -107,8 +123,8 @@ def _of_the_length_of_a_source(lock: Lock, _file: op.Cluster) -> None:
     lock.call(op.snapshot, lock.cluster, "flushed")
 
 
-def _of_the_blockref(lock: Lock, file: op.Cluster) -> None:
-    lock.call(op.rdata, file).bref.methods = 0
+def _of_the_blockref(lock: Lock, element: op.Cluster) -> None:
+    lock.call(op.rdata, element).bref.methods = 0
 
 
 def _of_the_root(offset: int, lock: Lock, _file: op.Cluster) -> None:
@@ -129,7 +145,7 @@ _MISTAKES: Final[Mapping[str, tuple[_Calls, str]]] = {
     "in a callback": (_in_a_callback, "call modsync"),
     "outdated data": (_of_outdated_data, "call modsync"),
     "before a snapshot": (_before_a_snapshot, "call modsync"),
-    "length": (lambda lock, file: writable(lock, file).pop(), "length"),
+    "length": (lambda lock, element: writable(lock, element).pop(), "length"),
     "length of a source": (_of_the_length_of_a_source, "length"),
     "blockref": (_of_the_blockref, "blockref"),
     "every key": (partial(_of_every_blockref, "key", FREE_KEY), "blockref"),
@@ -150,28 +166,36 @@ _MISTAKES: Final[Mapping[str, tuple[_Calls, str]]] = {
 }
 
 
-@statement(mistake=_MISTAKES)
-def a_wrong_edit_commits_nothing(mistake: str, links: bool) -> None:
+@statement(
+    SPACE_FOR_ENTRIES.when(mistake=["taken back"]),
+    _THE_FILE.when(mistake=["taken back"]),
+    _TWO_COPIES,
+    mistake=_MISTAKES,
+)
+def a_wrong_edit_commits_nothing(mistake: str, form: Form) -> None:
     """The cluster then serves as before."""
     calls, cause = _MISTAKES[mistake]
-    with cluster_of(links, clients=1, masters=2) as cluster:
+    with ClusterInForm(form, clients=1) as cluster:
         with raising(ViolationError, cause), cluster.lock_directory() as directory:
-            calls(directory, file_in(directory))
+            calls(directory, cluster.element.found_in(directory))
         expect_health(cluster)
+        expect(cluster.text(0), OLD)
         expect((cluster.entries(0), cluster.snapshots(0), cluster.lock().data), (SIZES["small"], {}, OLD))
 
 
-def _with_calls_between(lock: LockedDirectory, file: op.Cluster) -> None:
-    _without_modify(lock, file)
-    writable(lock, file)
-    lock.call(op.unlock, file)
-    lock.call(op.modsync, file_in(lock))
+def _with_calls_between(lock: LockedDirectory, element: op.Cluster) -> None:
+    _without_modify(lock, element)
+    writable(lock, element)
+    key = element_of(element).key
+    lock.call(op.unlock, element)
+    lock.call(op.modsync, find(lock, lock.cluster, key)[1])
 
 
-def _of_every_member(lock: Lock, file: op.Cluster) -> None:
-    writable(lock, file)
-    for _, chain in file.members():
-        deref(chain.data)[TEXT] = NEW
+def _of_every_member(lock: Lock, element: op.Cluster) -> None:
+    text = element_of(element).text
+    writable(lock, element)
+    for _, chain in element.members():
+        deref(chain.data)[text] = NEW
 
 
 def _overwritten_and_reverted(lock: LockedDirectory, file: op.Cluster) -> None:
@@ -203,24 +227,25 @@ def _truncated(lock: LockedDirectory, file: op.Cluster) -> None:
         lock.call(op.resize, None, lock.cluster, file, radix, 0)
 
 
-def _assigned(lock: Lock, file: op.Cluster) -> None:
+def _assigned(lock: Lock, element: op.Cluster) -> None:
     for data_type in (bytes, bytearray):
-        data = data_type(writable(lock, file).replace(OLD, NEW))
-        lock.call(op.wdata, file).data = data
-        lock.call(op.modsync, file)
+        data = data_type(writable(lock, element).replace(OLD, NEW))
+        lock.call(op.wdata, element).data = data
+        lock.call(op.modsync, element)
 
 
-def _between_resizes(lock: Lock, file: op.Cluster) -> None:
+def _between_resizes(lock: Lock, element: op.Cluster) -> None:
+    text = element_of(element).text
     for data, radix in ((b"one", 11), (NEW, 12)):
-        writable(lock, file)[TEXT] = data
-        lock.call(op.resize, None, lock.cluster, file, radix, 0)
-    lock.call(op.modsync, file)
+        writable(lock, element)[text] = data
+        lock.call(op.resize, None, lock.cluster, element, radix, 0)
+    lock.call(op.modsync, element)
 
 
-def _across_a_snapshot(lock: Lock, file: op.Cluster) -> None:
-    _without_modsync(lock, file)
+def _across_a_snapshot(lock: Lock, element: op.Cluster) -> None:
+    _without_modsync(lock, element)
     expect(lock.call(op.snapshot, lock.cluster, "kept"), 0)
-    lock.call(op.modsync, file)
+    lock.call(op.modsync, element)
 
 
 def _with_scratch_space(lock: LockedDirectory, file: op.Cluster) -> None:
@@ -273,91 +298,125 @@ _ORDERS: Final[Mapping[str, _Calls]] = {
     "truncated": _truncated,
     "assigned": _assigned,
 }
+_BY_NAME: Final = (
+    "every key",
+    "taken back at once",
+    "scratch space",
+    "after a permanent deletion",
+    "overwritten and reverted",
+    "across a change of the table",
+    "deleted",
+    "truncated",
+)
 
 
-@statement(order=[*_ORDERS, *_OF_EACH_MEMBER], links=[False, True])
-def the_order_of_the_calls_is_free(order: str, links: bool) -> None:
+def _expect_the_edit(cluster: ClusterInForm) -> None:
+    """The file is found by its name, because one order gives it another key."""
+    if cluster.form.element == "file":
+        expect(cluster.entries(0)[FILE_NAME], NEW)
+    else:
+        expect((cluster.nodes[0].data, cluster.text(0)), (OLD, NEW))
+
+
+@statement(SPACE_FOR_ENTRIES.when(order=_BY_NAME), _THE_FILE.when(order=_BY_NAME), order=[*_ORDERS, *_OF_EACH_MEMBER])
+def the_order_of_the_calls_is_free(order: str, form: Form) -> None:
     """Only the result counts."""
-    with cluster_of(links, clients=1, masters=2) as cluster:
+    with ClusterInForm(form, clients=1) as cluster:
         with cluster.lock_directory() as directory:
-            {**_ORDERS, **_OF_EACH_MEMBER}[order](directory, file_in(directory))
+            {**_ORDERS, **_OF_EACH_MEMBER}[order](directory, cluster.element.found_in(directory))
         expect_health(cluster)
-        expect(cluster.entries(0), {FILE_NAME: NEW})
+        expect(list(cluster.entries(0)), [FILE_NAME])
+        _expect_the_edit(cluster)
 
 
-@statement(order=_ORDERS)
-def the_order_is_free_beside_a_late_node(order: str, links: bool) -> None:
+def _behind_the_file(cluster: ClusterInForm, directory: Lock) -> op.Cluster:
+    """Return the element. A node at which another client has locked the file is late for it."""
+    if cluster.form.element != "file":
+        file_in(directory)
+    return cluster.element.found_in(directory)
+
+
+@statement(SPACE_FOR_ENTRIES.when(order=_BY_NAME), A_SPARE_MASTER, _THE_FILE.when(order=_BY_NAME), order=_ORDERS)
+def the_order_is_free_beside_a_late_node(order: str, form: Form) -> None:
     """It commits when its reader has left."""
-    with cluster_of(links, masters=3) as cluster:
+    with ClusterInForm(form) as cluster:
         with cluster.lock_read_only(1) as reader:
             with cluster.lock_directory() as directory:
-                _ORDERS[order](directory, file_in(directory))
+                _ORDERS[order](directory, _behind_the_file(cluster, directory))
             expect((reader.data, cluster.late_nodes), (OLD, [0]))
         expect_health(cluster)
-        expect(cluster.nodes[0].data, NEW)
+        _expect_the_edit(cluster)
 
 
-@statement(order=[*_ORDERS, *_OF_EACH_MEMBER])
-def a_reference_of_a_reader_does_not_affect_an_edit(order: str) -> None:
+@statement(SPACE_FOR_ENTRIES, A_SPARE_MASTER, _THE_FILE.when(order=_BY_NAME), order=[*_ORDERS, *_OF_EACH_MEMBER])
+def a_reference_of_a_reader_does_not_affect_an_edit(order: str, form: Form) -> None:
     """Without links, it shows the writer's memory. The reader unlocks before the commit."""
-    with cluster_of(False, masters=3) as cluster:
+    with ClusterInForm(form) as cluster:
         with cluster.lock_directory() as directory:
             directory.create(b"other")
         reader = cluster.lock_read_only(1, name=b"other")
         root = reader.call(op.parent, reader.cluster)
-        reference, _ = reader.call(op.lookup, root, 0, FILE, FILE, op.Lookup.NOLOCK | op.Lookup.SHARED)
+        key = cluster.element.key
+        reference, _ = reader.call(op.lookup, root, 0, key, key, op.Lookup.NOLOCK | op.Lookup.SHARED)
         reader.call(op.unlock, root)
         with cluster.lock_directory() as directory:
-            file = file_in(directory)
+            element = cluster.element.found_in(directory)
             reader.call(op.ref, reference)
-            {**_ORDERS, **_OF_EACH_MEMBER}[order](directory, file)
+            {**_ORDERS, **_OF_EACH_MEMBER}[order](directory, element)
             reader.unlock()
         expect_health(cluster)
-        expect(cluster.nodes[0].data, NEW)
+        _expect_the_edit(cluster)
 
 
-@statement(last=[OLD, NEW])
-def the_last_edit_counts_on_any_focus(last: bytes, links: bool) -> None:
-    """Two clusters of the file have different foci, because a node was late for the first."""
-    with cluster_of(links, masters=3) as cluster:
+@statement(A_SPARE_MASTER, last=[OLD, NEW])
+def the_last_edit_counts_on_any_focus(last: bytes, form: Form) -> None:
+    """Two clusters of the element have different foci, because a node was late for the first."""
+    with ClusterInForm(form) as cluster:
+        text = cluster.element.text
         reader = cluster.lock_read_only(1)
         with cluster.lock_directory() as directory:
-            first = file_in(directory)
-            writable(directory, first)[TEXT] = b"one"
+            first = _behind_the_file(cluster, directory)
+            writable(directory, first)[text] = b"one"
             reader.unlock()
-            edit(directory, file_in(directory), TABLE_AT, last)
+            edit(directory, cluster.element.found_in(directory), text.start, last)
         expect_health(cluster)
-        expect(cluster.nodes[0].data, last)
+        expect(cluster.text(0), last)
 
 
-@statement(then=["modsync", "a vote", "another write", "another crash"], is_edited_first=[False, True])
-def an_edit_outlasts_its_focus_or_is_reported(then: str, is_edited_first: bool, links: bool) -> None:
+@statement(A_SPARE_MASTER, then=["modsync", "a vote", "another write", "another crash"], is_edited_first=[False, True])
+def an_edit_outlasts_its_focus_or_is_reported(then: str, is_edited_first: bool, form: Form) -> None:
     """The focus crashes between ``modify`` and ``modsync``."""
     error = {"a vote": ViolationError, "another crash": UnknownOutcomeError}.get(then)
-    with cluster_of(links, clients=1, masters=3) as cluster:
+    with ClusterInForm(form, clients=1) as cluster:
+        text = cluster.element.text
+        cluster.leave_spare_masters(1)
         with raising(error), cluster.lock_directory() as directory:
-            file = file_in(directory)
-            writable(directory, file)[TEXT] = NEW if is_edited_first else OLD
+            element = cluster.element.found_in(directory)
+            writable(directory, element)[text] = NEW if is_edited_first else OLD
             cluster.fail(0)
             if not is_edited_first:
-                directory.call(op.wdata, file).data[TEXT] = NEW
+                directory.call(op.wdata, element).data[text] = NEW
             if then == "a vote":
-                directory.call(op.resolve, file)
+                directory.call(op.resolve, element)
             elif then == "another write":
-                modify(directory, b"later")
+                cluster.change(directory, b"two")
             elif then == "another crash":
                 cluster.fail(1)
-            directory.call(op.modsync, file)
+            directory.call(op.modsync, element)
         heal(cluster)
-        expect(cluster.nodes[0].data, {"modsync": NEW, "another write": b"later"}.get(then, OLD))
+        expect(cluster.text(0), {"modsync": NEW, "another write": b"two"}.get(then, OLD))
 
 
-@statement(is_a_writer=[False, True], reader=["shared file", "read-only master"])
-def an_edit_does_not_stay_with_other_readers(is_a_writer: bool, reader: str, links: bool) -> None:
+@statement(
+    Only("element", ["file"], "the other reader locks the file"),
+    is_a_writer=[False, True],
+    reader=["shared file", "read-only master"],
+)
+def an_edit_does_not_stay_with_other_readers(is_a_writer: bool, reader: str, form: Form) -> None:
     """The edit of a reader is taken back, and a write through a shared lookup waits for them."""
-    is_committed = is_a_writer and reader == "read-only master"
+    is_committed = is_a_writer and reader == "read-only master" and form.spare_masters > 0
     error = WouldBlockError if is_a_writer else ViolationError
-    with cluster_of(links, masters=3) as cluster:
+    with ClusterInForm(form) as cluster:
         with KINDS[reader].take(cluster, 1) as other:
             with raising(None if is_committed else error), cluster.lock_directory(shared=not is_a_writer) as directory:
                 file = file_in(directory, op.Lookup.ALWAYS | op.Lookup.SHARED)
@@ -370,10 +429,10 @@ def an_edit_does_not_stay_with_other_readers(is_a_writer: bool, reader: str, lin
         expect(cluster.nodes[0].data, NEW if is_committed else OLD)
 
 
-@statement(is_synced=[False, True])
-def a_late_node_gets_an_edit_only_by_modsync(is_synced: bool, links: bool) -> None:
+@statement(A_SPARE_MASTER, *plain_disks("only a strict cluster can start from prepared disks"), is_synced=[False, True])
+def a_late_node_gets_an_edit_only_by_modsync(is_synced: bool, form: Form) -> None:
     """After an edit of each member that has answered, the commit leaves it out. A strict cluster would object."""
-    with ReferenceCluster(links=links) as cluster:
+    with ReferenceCluster(form.masters, links=form.links) as cluster:
         write(cluster, OLD)
         with cluster.lock_read_only(1), cluster.lock() as file:
             _of_every_member(file, file.cluster)
@@ -385,15 +444,18 @@ def a_late_node_gets_an_edit_only_by_modsync(is_synced: bool, links: bool) -> No
         expect(cluster.nodes[0].data, NEW)
 
 
-@statement()
-def a_reference_outlasts_its_focus_and_its_data(links: bool) -> None:
+@statement(A_SPARE_MASTER)
+def a_reference_outlasts_its_focus_and_its_data(form: Form) -> None:
     """The other members unload their data, while the lost focus still has a copy."""
-    with cluster_of(links, clients=1, masters=3) as cluster:
+    with ClusterInForm(form, clients=1) as cluster:
         with cluster.lock_directory() as directory:
-            locked, referenced = file_in(directory), file_in(directory, op.Lookup.NOLOCK)
+            locked, referenced = (
+                cluster.element.found_in(directory),
+                cluster.element.found_in(directory, op.Lookup.NOLOCK),
+            )
             cluster.fail(0)
             directory.call(op.unlock, locked)
             expect(directory.call(op.lock, referenced, op.Resolve.ALWAYS), 0)
-            edit(directory, referenced, TABLE_AT, NEW)
+            edit(directory, referenced, cluster.element.text.start, NEW)
         heal(cluster)
-        expect(cluster.nodes[0].data, NEW)
+        expect(cluster.text(0), NEW)

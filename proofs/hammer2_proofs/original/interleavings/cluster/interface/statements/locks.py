@@ -6,6 +6,7 @@ from typing import Final, cast
 from icontract import ViolationError
 
 from hammer2_cluster.reference import (
+    KernelAssert,
     Lock,
     LockState,
     NodeState,
@@ -19,16 +20,21 @@ from hammer2_cluster.reference import (
 )
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.inspection import disks_of
+from hammer2_proofs.original.interleavings.cluster.interface.clusters import ClusterInForm
+from hammer2_proofs.original.interleavings.cluster.interface.forms import (
+    A_SPARE_MASTER,
+    SPACE_FOR_ENTRIES,
+    Form,
+    Only,
+)
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import (
     KINDS,
     NEW,
     OLD,
     ON_MASTERS,
     AnyLock,
-    cluster_of,
     modify,
     read,
-    write,
 )
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import (
     Statements,
@@ -55,6 +61,7 @@ _ENDINGS: Final[Mapping[str, _Ending]] = {
     "an exception": _raise_in_the_block,
     "restart": lambda cluster, _: cluster.restart(),
 }
+_NODE_OF_SO_MANY: Final = ((0, 1), (1, 2), (0, 3), (2, 3), (1, 4), (4, 5))
 _ONE_OF_EACH_CLASS: Final = (
     "exclusive file",
     "shared directory",
@@ -63,14 +70,14 @@ _ONE_OF_EACH_CLASS: Final = (
 )
 
 
-def _smallest_cluster(kind: str, links: bool) -> ReferenceCluster:
-    return cluster_of(links, masters=1) if kind in ON_MASTERS else cluster_of(links, **KINDS[kind].nodes)
+def _smallest_cluster(kind: str, form: Form) -> ClusterInForm:
+    return ClusterInForm(form) if kind in ON_MASTERS else ClusterInForm(form, **KINDS[kind].followers)
 
 
-@statement(kind=KINDS)
-def a_lock_commits_only_by_its_unlock(kind: str, links: bool) -> None:
+@statement(SPACE_FOR_ENTRIES.when(kind=["exclusive directory", "exclusive soft master"]), kind=KINDS)
+def a_lock_commits_only_by_its_unlock(kind: str, form: Form) -> None:
     """Each ending releases all, and leaves a lock that refuses its calls."""
-    with _smallest_cluster(kind, links) as cluster:
+    with _smallest_cluster(kind, form) as cluster:
         stored = OLD
         for ending, end in _ENDINGS.items():
             lock = KINDS[kind].take(cluster, client=1)
@@ -101,9 +108,9 @@ def _expect_ended(lock: AnyLock, state: LockState) -> None:
 
 
 @statement(kind=_ONE_OF_EACH_CLASS)
-def closing_commits_nothing(kind: str, links: bool) -> None:
+def closing_commits_nothing(kind: str, form: Form) -> None:
     """The end of a writer's block reports that."""
-    cluster = _smallest_cluster(kind, links)
+    cluster = _smallest_cluster(kind, form)
     lock = KINDS[kind].take(cluster)
     before = [disk.durable for disk in disks_of(cluster)]
     with raising(None if lock.shared else ValueError, "closed"), cluster, lock:
@@ -115,10 +122,14 @@ def closing_commits_nothing(kind: str, links: bool) -> None:
         cluster.lock()
 
 
-@statement(held=ON_MASTERS, wanted=ON_MASTERS)
-def locks_conflict_unless_both_are_shared(held: str, wanted: str, links: bool) -> None:
+@statement(
+    Only("masters", (1, 2), "a write passes a retained master that it does not need").when(held=["read-only master"]),
+    held=ON_MASTERS,
+    wanted=ON_MASTERS,
+)
+def locks_conflict_unless_both_are_shared(held: str, wanted: str, form: Form) -> None:
     """A lock that is refused or withdrawn changes nothing, and a queued one follows the unlock."""
-    with cluster_of(links, masters=1) as cluster:
+    with ClusterInForm(form) as cluster:
         first = KINDS[held].take(cluster)
         before = cluster.nodes
         conflicts = KINDS[held].is_exclusive or KINDS[wanted].is_exclusive
@@ -131,16 +142,18 @@ def locks_conflict_unless_both_are_shared(held: str, wanted: str, links: bool) -
             read(second)
         with first:
             if not first.shared:
-                modify(first)
+                cluster.change(first)
         with second:
             expect(read(second), OLD if first.shared else NEW)
         expect_health(cluster)
 
 
-@statement(event=["rollback", "restart", "a lost master", "a lost quorum"])
-def waiting_locks_are_granted_in_order_or_fail(event: str, links: bool) -> None:
+@statement(
+    A_SPARE_MASTER.when(event=["a lost master"]), event=["rollback", "restart", "a lost master", "a lost quorum"]
+)
+def waiting_locks_are_granted_in_order_or_fail(event: str, form: Form) -> None:
     """None sees a change that was not committed."""
-    with cluster_of(links, clients=4, masters=3) as cluster:
+    with ClusterInForm(form, clients=4) as cluster:
         holder = cluster.lock()
         holder.modify(NEW)
         line = [
@@ -151,7 +164,7 @@ def waiting_locks_are_granted_in_order_or_fail(event: str, links: bool) -> None:
         expect([lock.copies for lock in line], [{}] * len(line))
         with raising(ViolationError):
             line[0].call(op.rdata, line[0].cluster)
-        for node in {"a lost master": [0], "a lost quorum": [0, 1]}.get(event, []):
+        for node in range({"a lost master": 1, "a lost quorum": form.spare_masters + 1}.get(event, 0)):
             cluster.fail(node)
         if event == "restart":
             cluster.restart()
@@ -165,12 +178,13 @@ def waiting_locks_are_granted_in_order_or_fail(event: str, links: bool) -> None:
         heal(cluster)
 
 
-@statement(kind=["exclusive file", "shared directory", "read-only master"])
-def a_lock_waits_for_a_copy_of_the_last_version(kind: str, links: bool) -> None:
-    """A majority is up, but only one of its masters has that version."""
-    with cluster_of(links, masters=3) as cluster:
+@statement(A_SPARE_MASTER, kind=["exclusive file", "shared directory", "read-only master"])
+def a_lock_waits_for_a_copy_of_the_last_version(kind: str, form: Form) -> None:
+    """A majority is up, but one of its masters lacks that version."""
+    with ClusterInForm(form) as cluster:
+        cluster.leave_spare_masters(1)
         cluster.fail(0)
-        write(cluster)
+        cluster.write()
         cluster.fail(1)
         cluster.reconnect(0)
         with raising(WouldBlockError, "resync node 0"):
@@ -181,11 +195,18 @@ def a_lock_waits_for_a_copy_of_the_last_version(kind: str, links: bool) -> None:
         heal(cluster)
 
 
-@statement(phase=["blocks", "reply"], nodes=[(0, 3), (2, 3), (0, 1)])
-def an_interrupt_acts_like_a_restart(phase: str, nodes: tuple[int, int], links: bool) -> None:
+@statement(
+    *(
+        Only("masters", [masters], "``nodes`` has their number").when(nodes=[(node, masters)])
+        for node, masters in _NODE_OF_SO_MANY
+    ),
+    phase=["blocks", "reply"],
+    nodes=_NODE_OF_SO_MANY,
+)
+def an_interrupt_acts_like_a_restart(phase: str, nodes: tuple[int, int], form: Form) -> None:
     """It strikes at one node of so many. A single master also loses its power."""
     node, masters = nodes
-    with cluster_of(links, masters=masters) as cluster:
+    with ClusterInForm(form) as cluster:
         disk = disks_of(cluster)[node]
 
         def interrupt(reached: Phase) -> None:
@@ -209,16 +230,18 @@ def an_interrupt_acts_like_a_restart(phase: str, nodes: tuple[int, int], links: 
 
 
 @statement(kind=["shared file", "read-only master"], queue=[False, True])
-def a_reader_waits_behind_a_resync(kind: str, queue: bool) -> None:
+def a_reader_waits_behind_a_resync(kind: str, queue: bool, form: Form) -> None:
     """The resync waits for an earlier reader, at a master that the quorum needs. A slave returns meanwhile."""
-    with cluster_of(False, masters=2, slaves=2) as cluster:
-        cluster.fail(3)
-        write(cluster)
+    with ClusterInForm(form, slaves=2) as cluster:
+        slave, other_slave = form.masters, form.masters + 1
+        cluster.leave_spare_masters(0)
+        cluster.fail(other_slave)
+        cluster.write()
         with cluster.lock_directory(shared=True):
-            expect(cluster.resync(2), False)
+            expect(cluster.resync(slave), False)
             with raising(None if queue else WouldBlockError):
                 KINDS[kind].take(cluster, 1, queue=queue)
-            cluster.reconnect(3)
+            cluster.reconnect(other_slave)
         expect([read(cast("AnyLock", lock)) for lock in cluster.locks], [NEW] if queue else [])
         for lock in cluster.locks:
             lock.unlock()
@@ -226,12 +249,39 @@ def a_reader_waits_behind_a_resync(kind: str, queue: bool) -> None:
 
 
 @statement(loses_its_quorum=[False, True])
-def a_lock_of_a_missing_file_changes_no_entry(loses_its_quorum: bool, links: bool) -> None:
+def a_lock_of_a_missing_file_changes_no_entry(loses_its_quorum: bool, form: Form) -> None:
     """Its empty version may fail to commit."""
-    with cluster_of(links, "empty", masters=2) as cluster:
+    with ClusterInForm(form, "empty") as cluster:
         if loses_its_quorum:
+            cluster.leave_spare_masters(0)
             cluster.fail(0, during=Phase.HEADER)
         with raising(NoQuorumError, "changed nothing") if loses_its_quorum else raising(NotFoundError):
             cluster.lock()
         heal(cluster)
         expect(cluster.entries(0), {})
+
+
+@statement(
+    Only("restarts", [False], "it observes the session, which a restart ends"),
+    ending=["rollback", "an error"],
+    is_changed=[False, True],
+)
+def a_discarded_lock_leaves_the_old_data(ending: str, is_changed: bool, form: Form) -> None:
+    """After a change, a new session admits the nodes again. Before one, an error commits an empty version."""
+    with ClusterInForm(form, slaves=1) as cluster:
+        before = cluster.nodes[0]
+        directory = cluster.lock_directory()
+        if is_changed:
+            cluster.change(directory)
+        if ending == "rollback":
+            directory.rollback()
+        else:
+            with raising(KernelAssert):
+                directory.call(op.wdata, directory.call(op.parent, directory.cluster))
+        after = cluster.nodes[0]
+        expect((after.data, cluster.text(0), after.epoch > before.epoch), (OLD, OLD, is_changed))
+        if ending == "an error":
+            expect(after.tid > before.tid, True)
+        admitted = form.masters + 1 if is_changed else form.masters  # the write has cost the slave its admission
+        expect(nodes_in(cluster, NodeState.IN_SYNC), list(range(admitted)))
+        heal(cluster)

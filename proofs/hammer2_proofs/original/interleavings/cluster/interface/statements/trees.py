@@ -15,11 +15,11 @@ from hammer2_cluster.reference import (
     WouldBlockError,
 )
 from hammer2_cluster.reference import operations as op
-from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, TABLE_AT
+from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE
+from hammer2_proofs.original.interleavings.cluster.interface.clusters import ClusterInForm
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FILE,
     FREE_KEY,
-    TEXT,
     edit,
     file_in,
     find,
@@ -27,7 +27,14 @@ from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     make_inode,
     super_root,
 )
-from hammer2_proofs.original.interleavings.cluster.interface.kinds import NEW, SIZES, cluster_of, read, write
+from hammer2_proofs.original.interleavings.cluster.interface.forms import (
+    A_SPARE_MASTER,
+    WITH_LINKS,
+    Form,
+    Only,
+)
+from hammer2_proofs.original.interleavings.cluster.interface.images import LABELS
+from hammer2_proofs.original.interleavings.cluster.interface.kinds import NEW, OLD, SIZES, read
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import (
     Statements,
     expect,
@@ -79,6 +86,11 @@ def _destroyed_unread(lock: Lock) -> op.Cluster:
     return file
 
 
+def _kept(lock: Lock, key: int) -> tuple[op.Cluster, Any]:
+    """Look up a key in the snapshot "kept"."""
+    return find(lock, find(lock, super_root(lock), op.dirhash(b"kept"))[1], key)
+
+
 def _creation(parent: op.Cluster, key: int, keybits: int = 0) -> tuple[Any, ...]:
     return op.create, parent.pmp, parent, None, key, keybits, op.BrefType.DATA, op.INODE_BYTES, 0
 
@@ -115,9 +127,9 @@ _WRONG_PLACES: Final[Mapping[str, _Call]] = {
 
 
 @statement(cause=[*_WRONG_TARGETS, *_WRONG_PLACES])
-def a_call_that_would_damage_a_tree_is_refused(cause: str, links: bool) -> None:
+def a_call_that_would_damage_a_tree_is_refused(cause: str, form: Form) -> None:
     """A wrong target leaves the lock held, and a wrong place ends it."""
-    with cluster_of(links, "large", clients=1, masters=1) as cluster:
+    with ClusterInForm(form, "large", clients=1) as cluster:
         directory = cluster.lock_directory()
         call = {**_WRONG_TARGETS, **_WRONG_PLACES}[cause](directory)
         with raising(ValueError, cause):
@@ -131,9 +143,9 @@ def a_call_that_would_damage_a_tree_is_refused(cause: str, links: bool) -> None:
 
 
 @statement()
-def each_key_of_a_large_directory_is_taken() -> None:
+def each_key_of_a_large_directory_is_taken(form: Form) -> None:
     """That does not depend on whether its block table is in memory."""
-    with cluster_of(False, "large", clients=1, masters=1) as cluster:
+    with ClusterInForm(form, "large", clients=1) as cluster:
         for name, is_loaded in product(SIZES["large"], [False, True]):
             with raising(ValueError, "is taken"), cluster.lock_directory() as directory:
                 key = op.dirhash(name)
@@ -143,32 +155,35 @@ def each_key_of_a_large_directory_is_taken() -> None:
 
 
 @statement(size=SIZES)
-def a_resync_copies_the_whole_super_root(size: str, links: bool) -> None:
+def a_resync_copies_the_whole_super_root(size: str, form: Form) -> None:
     """It has a snapshot of itself, a data block, and a label that is repeated until it needs an indirect block."""
-    with cluster_of(links, size, clients=1, masters=1, slaves=1) as cluster:
+    slave = form.masters
+    with ClusterInForm(form, size, clients=1, slaves=1) as cluster:
         with cluster.lock_directory() as directory:
             expect(directory.call(op.snapshot, super_root(directory), "all"), 0)
             edit(directory, make_block(directory, super_root(directory), 1 << 63), 0, NEW)
             for _ in range(SET_COUNT):
                 expect(directory.call(op.snapshot, directory.cluster, "same"), 0)
-        expect(cluster.resync(1), True)
+        expect(cluster.resync(slave), True)
+        roots = [b"ROOT", *(LABELS if form.has_snapshots else ())]
         labels = [b"same", *(b"%#x" % (op.dirhash(b"same") + later) for later in range(1, SET_COUNT))]
         expect(
-            [cluster.snapshots(node) for node in (0, 1)],
-            [{b"all": {b"ROOT": b""}, **dict.fromkeys(labels, SIZES[size])}] * 2,
+            [cluster.snapshots(node) for node in (0, slave)],
+            [{b"all": dict.fromkeys(roots, b""), **dict.fromkeys(labels, SIZES[size])}] * 2,
         )
         with cluster.lock_directory() as directory:
             for label in (b"all", b"same"):
                 directory.call(op.delete, *find(directory, super_root(directory), op.dirhash(label)), 0)
         heal(cluster)
-        expect(len(cluster.snapshots(1)), SET_COUNT - 1)
+        expect(len(cluster.snapshots(slave)), SET_COUNT - 1)
 
 
-@statement(node=[0, 2], fault=["write", "a cut", "no quorum"])
-def a_snapshot_needs_only_a_quorum(node: int, fault: str) -> None:
+@statement(A_SPARE_MASTER, WITH_LINKS.when(fault=["a cut"]), node=[0, 2], fault=["write", "a cut", "no quorum"])
+def a_snapshot_needs_only_a_quorum(node: int, fault: str, form: Form) -> None:
     """A node is lost inside the call, which follows a change of the directory."""
     has_quorum = fault != "no quorum"
-    with cluster_of(fault == "a cut", clients=1, masters=3) as cluster:
+    with ClusterInForm(form, clients=1) as cluster:
+        cluster.leave_spare_masters(1)
         with raising(None if has_quorum else UnknownOutcomeError), cluster.lock_directory() as directory:
             directory.delete(FILE_NAME)
             if fault == "a cut":
@@ -186,49 +201,45 @@ def a_snapshot_needs_only_a_quorum(node: int, fault: str) -> None:
         )
 
 
-@statement(shared=[False, True])
-def a_stale_node_supplies_no_snapshot(shared: bool, links: bool) -> None:
+@statement(A_SPARE_MASTER, shared=[False, True])
+def a_stale_node_supplies_no_snapshot(shared: bool, form: Form) -> None:
     """Super-roots have no vote that would reject it."""
-
-    def kept_file(lock: Lock) -> op.Cluster:
-        file: op.Cluster = find(lock, find(lock, super_root(lock), op.dirhash(b"kept"))[1], FILE)[1]
-        return file
-
-    with cluster_of(links, clients=1, masters=3) as cluster:
+    with ClusterInForm(form, clients=1) as cluster:
         with cluster.lock_directory() as directory:
             directory.call(op.snapshot, directory.cluster, "kept")
         cluster.fail(0)
         with cluster.lock_directory() as directory:
-            edit(directory, kept_file(directory), TABLE_AT, NEW)
+            edit(directory, _kept(directory, cluster.element.key)[1], cluster.element.text.start, NEW)
         cluster.reconnect(0)
         with cluster.lock_directory(shared=shared) as directory:
-            expect(directory.call(op.rdata, kept_file(directory)).data[TEXT], NEW)
+            _, element = _kept(directory, cluster.element.key)
+            expect(directory.call(op.rdata, element).data[cluster.element.text], NEW)
         heal(cluster)
-        expect((cluster.entries(0), cluster.snapshots(0)), (SIZES["small"], {b"kept": {FILE_NAME: NEW}}))
+        expect((cluster.text(0), cluster.text(0, b"kept"), list(cluster.snapshots(0))), (OLD, NEW, [b"kept"]))
 
 
-@statement(obstacle=["a late node", "a resync"])
-def a_search_of_the_super_root_needs_every_node(obstacle: str, links: bool) -> None:
+@statement(A_SPARE_MASTER, obstacle=["a late node", "a resync"])
+def a_search_of_the_super_root_needs_every_node(obstacle: str, form: Form) -> None:
     """The refusal leaves no deadlock."""
-    with cluster_of(links, masters=3, slaves=1) as cluster:
-        write(cluster)
+    with ClusterInForm(form, slaves=1) as cluster:
+        cluster.write()
         with cluster.lock_read_only(1):
             directory = cluster.lock_directory(shared=obstacle == "a resync")
             read(directory)
             if obstacle == "a resync":
                 cluster.locks[1].unlock()
-                expect(cluster.resync(3), False)
+                expect(cluster.resync(form.masters), False)
             with raising(WouldBlockError):
                 root = directory.call(op.lookup_init, directory.cluster, op.Lookup.SHARED)
                 find(directory, directory.call(op.parent, root), op.KEY_MAX)
         heal(cluster)
 
 
-@statement(ending=["unlock", "rollback"], waiting=["its resync", "the resync of a slave", "a writer"])
-def a_late_snapshot_leaves_no_deadlock(ending: str, waiting: str, links: bool) -> None:
+@statement(A_SPARE_MASTER, ending=["unlock", "rollback"], waiting=["its resync", "the resync of a slave", "a writer"])
+def a_late_snapshot_leaves_no_deadlock(ending: str, waiting: str, form: Form) -> None:
     """The late node has the root locked twice when it gets to the super-root, which others lock first."""
-    with cluster_of(links, clients=3, masters=3, slaves=1) as cluster:
-        write(cluster)  # the reader then retains a master
+    with ClusterInForm(form, clients=3, slaves=1) as cluster:
+        cluster.write()  # the reader then retains a master
         with cluster.lock_read_only(1):
             directory = cluster.lock_directory()
             file_in(directory)
@@ -237,38 +248,76 @@ def a_late_snapshot_leaves_no_deadlock(ending: str, waiting: str, links: bool) -
             if waiting == "a writer":
                 cluster.lock(2, queue=True)
             else:
-                cluster.resync(0 if waiting == "its resync" else 3)
+                cluster.resync(0 if waiting == "its resync" else form.masters)
         for lock in cluster.locks:
             lock.unlock()
         heal(cluster)
         expect(list(cluster.snapshots(0)), [b"late"] if ending == "unlock" else [])
-        write(cluster)
+        cluster.write()
 
 
 @statement(into=["the root", "a snapshot"])
-def a_moved_element_belongs_to_its_new_tree(into: str, links: bool) -> None:
+def a_moved_element_belongs_to_its_new_tree(into: str, form: Form) -> None:
     """``resize`` asserts that."""
-    with cluster_of(links, clients=1, masters=2) as cluster:
+    with ClusterInForm(form, clients=1) as cluster:
         with cluster.lock_directory() as directory:
             directory.call(op.snapshot, directory.cluster, "kept")
         with cluster.lock_directory() as directory:
             _, kept = find(directory, super_root(directory), op.dirhash(b"kept"))
             old, new = (kept, directory.cluster) if into == "the root" else (directory.cluster, kept)
-            file = _deleted(directory, find(directory, old, FILE)[1])
-            parent, _ = find(directory, new, FREE_KEY)
-            expect(directory.call(op.rename, parent, file, 0, (FREE_KEY, 0)), 0)
-            expect(directory.call(op.resize, None, parent, file, 11, 0), 0)
+            element = _deleted(directory, find(directory, old, cluster.element.key)[1])
+            parent, _ = find(directory, new, 0)
+            expect(directory.call(op.rename, parent, element, 0, (0, cluster.element.keybits)), 0)
+            expect(directory.call(op.resize, None, parent, element, 11, 0), 0)
         expect_health(cluster)
 
 
-@statement()
-def a_block_has_a_limit_of_sharers() -> None:
+@statement(Only("space", ["plenty"], "the snapshots need half a disk"), is_long=True)
+def a_block_has_a_limit_of_sharers(form: Form) -> None:
     """The commit of one more snapshot is refused."""
-    with cluster_of(False, clients=1, masters=1) as cluster:
+    allowed = _MOST_SHARERS - 1 - (len(LABELS) if form.has_snapshots else 0)
+    with ClusterInForm(form, clients=1) as cluster:
         with cluster.lock_directory() as directory:
-            for number in range(1, _MOST_SHARERS):
+            for number in range(allowed):
                 directory.call(op.snapshot, directory.cluster, str(number))
         with raising(NoSpaceError), cluster.lock_directory() as directory:
             directory.call(op.snapshot, directory.cluster, "last")
-        expect(len(cluster.snapshots(0)), _MOST_SHARERS - 1)
+        expect(len(cluster.snapshots(0)), allowed)
         expect_health(cluster)
+
+
+@statement(then=["nothing", "a deletion inside it", "its deletion"])
+def a_snapshot_holds_the_last_commit(then: str, form: Form) -> None:
+    """It lacks the changes of its own lock, and one under the next lock has them. No tree affects another."""
+    with ClusterInForm(form, slaves=1) as cluster:
+        with cluster.lock_directory() as directory:
+            cluster.change(directory)
+            expect(directory.call(op.snapshot, directory.cluster, "earlier"), 0)
+        with cluster.lock_directory() as directory:
+            expect(directory.call(op.snapshot, directory.cluster, "kept"), 0)
+        expect([cluster.text(0, label) for label in (b"earlier", b"kept")], [OLD, NEW])
+        with cluster.lock_directory() as directory:
+            if then == "its deletion":
+                expect(directory.call(op.delete, *find(directory, super_root(directory), op.dirhash(b"kept")), 0), 0)
+            elif then == "a deletion inside it":
+                expect(directory.call(op.delete, *_kept(directory, cluster.element.key), 0), 0)
+        heal(cluster)
+        expect((cluster.text(0), cluster.text(0, b"earlier")), (NEW, OLD))
+        if then == "its deletion":
+            expect(list(cluster.snapshots(0)), [b"earlier"])
+        else:
+            expect(cluster.text(0, b"kept"), NEW if then == "nothing" else None)
+
+
+@statement()
+def any_directory_can_have_a_snapshot(form: Form) -> None:
+    """The snapshot keeps its entries when that directory is deleted."""
+    with ClusterInForm(form, slaves=1) as cluster:
+        with cluster.lock_directory() as directory:
+            _filled_directory(directory)
+        with cluster.lock_directory() as directory:
+            expect(directory.call(op.snapshot, find(directory, directory.cluster, FREE_KEY)[1], "kept"), 0)
+        with cluster.lock_directory() as directory:
+            directory.delete(b"%#x" % FREE_KEY)
+        heal(cluster)
+        expect((cluster.entries(0), cluster.snapshots(0)), (SIZES["small"], {b"kept": {b"%#x" % FREE_KEY: b""}}))
