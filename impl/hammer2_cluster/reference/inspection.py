@@ -1,33 +1,47 @@
 """The parts of a reference cluster that its checkers see, but its users do not."""
 
 from collections.abc import Hashable, Sequence
-from typing import Any, NamedTuple
+from functools import partial
+from typing import Any, Final
 
 from hammer2_cluster.reference.cluster import ReferenceCluster
 from hammer2_cluster.reference.contents import elements_in, miscounts_in
 from hammer2_cluster.reference.disk import Disk, Image
-from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.reference.stepping import CALLER, SteppedEngine
+from hammer2_cluster.runners.inline import Inline
+
+NO_DEADLOCK: Final = "no step ends in a deadlock"
 
 
 class StrictCluster(ReferenceCluster):
-    """A step raises AssertionError if a commit leaves a node out for its content. A resync would hide that bug."""
+    """A step raises AssertionError after a deadlock, or if a commit leaves a node out for its content.
+
+    A remount and a resync would hide those bugs.
+    """
 
     def _start_engine(self, clients: int) -> None:
         super()._start_engine(clients)
-        self._engine.observers.append(_NoDifferences(self._engine.differences))
+        self._engine.checks.append(partial(_require_no_difference, self._engine.differences))
+        self._engine.checks.append(partial(_require_no_deadlock, self._engine.deadlocks, self._engine.runner))
 
 
-class _NoDifferences(NamedTuple):
-    differences: list[str]
+def _require_no_difference(differences: list[str]) -> None:
+    if differences:
+        first = differences[0]
+        differences.clear()
+        raise AssertionError(first)
 
-    def before_a_step(self) -> None:
-        """Only a step commits."""
 
-    def after_a_step(self) -> None:
-        if self.differences:
-            first = self.differences[0]
-            self.differences.clear()
-            raise AssertionError(first)
+def _require_no_deadlock(deadlocks: list[str], runner: Inline) -> None:
+    """A wait at a node that no unlock can end is a deadlock too, even if no remount has ended it."""
+    may_unlock = any(wait is not None and wait.why == CALLER for wait in runner.waits_of_clients())
+    if not may_unlock and any(node.waiting_clients() for node in runner.nodes):
+        deadlocks.append(runner.describe_waits())
+    if deadlocks:
+        error = AssertionError("\n".join([f"{NO_DEADLOCK}:", *deadlocks[0].split("; ")]))
+        vars(error)["rule"] = NO_DEADLOCK  # it identifies the failure while a run is shortened
+        deadlocks.clear()
+        raise error
 
 
 class ClusterOnImages(StrictCluster):

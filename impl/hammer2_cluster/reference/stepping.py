@@ -6,7 +6,7 @@ soon as its node lags.
 """
 
 import sys
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from enum import Enum, auto
 from functools import partial
@@ -26,6 +26,7 @@ from hammer2_cluster.reference.status import ShownCluster
 from hammer2_cluster.replication.assembly import Served
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failure.failures import Cause
+from hammer2_cluster.replication.resynchronization.node_steps import NodeSteps, Result
 from hammer2_cluster.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.replication.resynchronization.snapshot_copy import SnapshotCopy
 from hammer2_cluster.replication.resynchronization.sources import Sources
@@ -46,6 +47,8 @@ from hammer2_spec.vocabulary import PfsType
 
 MAX_ROUNDS: Final = 10_000
 """A step that takes this many rounds is in a livelock."""
+CALLER: Final = "its caller"
+"""The reason of a client's wait while it holds a lock between two calls."""
 
 
 class Request(Enum):
@@ -67,9 +70,23 @@ class Observer(Protocol):
         """The engine has run until now."""
 
 
+class _StepsInOrder(NodeSteps):
+    """Steps that do not overtake those of a late client.
+
+    That client may hold the root twice, and have a ``parent`` still to come. It was allowed to send that because the
+    super-root was free. A step that took the super-root first would wait for the root, which is a deadlock.
+    """
+
+    async def at(self, node: int, step: Callable[[], Awaitable[Result]]) -> Result:
+        """See ``NodeSteps``."""
+        await self.on.wait(lambda: not self.on.would_overtake(node), f"the steps of others at node {node}")
+        return await super().at(node, step)
+
+
 class RequestedResync(Resync):
     """A resync that pauses before its start and before its last flush, unless its request lets it go on."""
 
+    _steps_type = _StepsInOrder
     request = Request.NONE
 
     async def run(self) -> Progress:
@@ -110,12 +127,16 @@ class SteppedEngine(Engine[Inline]):
         """The clients that wait in ``line_up``, and whether each wants a shared lock."""
         self._is_stepping = False
         self.observers: Final[list[Observer]] = []
+        self.checks: Final[list[Callable[[], None]]] = []
+        """Are called after each step that has ended without an error."""
         self.on_interruption: Callable[[], None] = lambda: None
         self.disks: Final = disks
         self.caches: Final = caches
         """The nodes that the operations see as CACHE members. To the protocol and on their disks they are slaves."""
         self.differences: Final[list[str]] = []
         """The commits at which nodes have had different content after the same calls. Correct use leaves none."""
+        self.deadlocks: Final[list[str]] = []
+        """The waits in each deadlock that a remount has ended."""
         self.resyncs: Final[list[RequestedResync]] = []
         super().__init__(Inline(len(disks)), disks, clients=clients, semantics=semantics)
         for node, disk in enumerate(disks):
@@ -171,6 +192,8 @@ class SteppedEngine(Engine[Inline]):
         for node, resync in enumerate(self.resyncs):
             if self.is_in_sync(node) or not self.disks[node].has_power:
                 resync.request = Request.NONE
+        for check in self.checks:
+            check()
 
     @contextmanager
     def interruptible(self) -> Iterator[None]:
@@ -293,13 +316,15 @@ class SteppedEngine(Engine[Inline]):
     def _end_a_deadlock(self) -> bool:
         """Remount one node at which all holders of locks wait, and return whether there was one.
 
-        A late node can get to a ``parent`` long after the client has checked that it keeps the order of the locks.
+        The original does not keep the order of the locks for its callers, and a late node can hide that from the check
+        in ``calling``. A user's program then goes on, but the checks fail.
         """
         for node, root in self.roots().items():
             if waiting := self.runner.nodes[node].waiting_clients():
                 holders = {holder for chain in root.top().subtree() for holder in chain.lock.holders}
-                if len(holders) > 1 and holders <= waiting and self.failures.disconnected(node, Cause.STALL):
-                    return True
+                if len(holders) > 1 and holders <= waiting:
+                    self.deadlocks.append(self.runner.describe_waits())
+                    return self.failures.disconnected(node, Cause.STALL)
         return False
 
     def _end_a_lost_session(self) -> bool:

@@ -20,7 +20,7 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.contents import FILE_NAME
 from hammer2_cluster.reference.edits import Edits
 from hammer2_cluster.reference.filesystem import name_of, ranges_of
-from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.reference.stepping import CALLER, SteppedEngine
 from hammer2_cluster.replication.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
 from hammer2_cluster.replication.session.sessions import LOST, Unwritten
 from hammer2_cluster.storage.device.device import FullError
@@ -227,7 +227,7 @@ class Transaction:
             return self._command is not None or self.state is not LockState.HELD or self._needs_attention(cluster)
 
         while self.state is LockState.HELD:
-            await self.on.wait(has_work, "its caller")
+            await self.on.wait(has_work, CALLER)
             await self._attend_to(cluster)
             if self._command is not None:
                 self._result = await self._command()

@@ -314,7 +314,9 @@ class Engine(Generic[Scheduler]):
 
     def read(self, c: int, look: Callable[[], Awaitable[Result]], patience: RetryPolicy | None = None) -> Result:
         """Read a version that can no longer be lost. See ``run`` and ``Session.read``."""
-        return self.run(c, lambda: self.clients[c].session.read(look), patience)
+        session = self.clients[c].session
+        read = session.read_before_a_retry if patience is not None and patience.again else session.read
+        return self.run(c, partial(read, look), patience)
 
     def may_read_without_session(self, c: int) -> bool:
         """Return whether ``Session.vote_without_session`` can succeed once the failed nodes are mounted again."""

@@ -488,6 +488,10 @@ class FrontEnd:
         """Return whether a node has disconnected without this client having processed that yet."""
         return self._times_lost[n] != self._nodes.nodes[n].times_lost
 
+    def would_overtake(self, n: int) -> bool:
+        """Return whether a new step would run at a node before another client's earlier one, which waits."""
+        return bool(self._nodes.nodes[n].waiting_clients() - {self.me})
+
     def join(self, nodes: Collection[int]) -> None:
         """Add these nodes' roots to the kept clusters that lack them. A locked cluster is left unchanged."""
         for root in self._kept:

@@ -78,8 +78,8 @@ class PageRun:
         """Start with masters that all hold one version."""
         version = page.Version(first.tid, frozenset())
         self.state = page.State((page.Master(promised, version, version),) * masters, ())
-        self._start: Final = masters, first, promised
-        self._observations: Final[list[Observation]] = []
+        self.start: Final = masters, first, promised
+        self.observations: Final[list[Observation]] = []
         self._writes: Final[dict[Tid | bytes, Write]] = {}
         self._last_writes: Final = {first.tid: first.last_write}
         self._candidates: Final[dict[Epoch, list[int]]] = {}
@@ -91,7 +91,7 @@ class PageRun:
 
     def follow(self, observation: Observation) -> None:
         """Take the steps for an observation."""
-        self._observations.append(observation)
+        self.observations.append(observation)
         match observation:
             case Promised(n, epoch):
                 c = self._add(page.Client())
@@ -109,9 +109,9 @@ class PageRun:
 
     def without_flush(self, n: int, tid: Tid) -> "PageRun":
         """Return the run in which a flush never happened. A mount may undo one only if nothing has counted it."""
-        run = PageRun(*self._start)
+        run = PageRun(*self.start)
         try:
-            for observation in self._observations:
+            for observation in self.observations:
                 if not (isinstance(observation, Flushed) and (observation.node, observation.tid) == (n, tid)):
                     run.follow(observation)
         except Violation as violation:
@@ -120,7 +120,7 @@ class PageRun:
 
     def _take(self, action: Callable[..., page.State | None], *arguments: Any) -> None:  # noqa: ANN401 - any action
         if (after := action(self.state, *arguments)) is None:
-            raise PROMISE.broken(self._refusal(action, *arguments))
+            raise PROMISE.broken(f"the protocol refuses `{action.__name__}`: {self._refusal(action, *arguments)}")
         self.state = after
 
     def _refusal(self, action: Callable[..., object], *arguments: Any) -> str:  # noqa: ANN401 - the protocol's
@@ -149,7 +149,7 @@ class PageRun:
                 return f"{node} stored version {shown(master.incoming.tid)}; expected none below {least}"
             case page.refill:
                 return f"the new disk of {node} got version {shown(master.incoming.tid)}; expected one that records it"
-        return f"the step {action.__name__} is refused for {named}, with {client} and {master}"
+        return f"its arguments are {named}, with {client} and {master}"
 
     def _write(self, name: Tid | bytes) -> Write:
         """Return the abstract protocol's number for a write or a record."""

@@ -2,7 +2,7 @@
 
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, cast
@@ -31,6 +31,7 @@ from hammer2_cluster.store.service import Service
 from hammer2_spec.replication.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
 from tests.support.clock_kit import CLOCK
+from tests.support.sim_kit import FILES, devices_with
 from tests.support.store_kit import Ids, flush_half_way, reopen, tree_of
 from tests.support.stress import StressTest, nothing, read_all
 from tests.support.waiting import DEADLINE_SECONDS, wait_until
@@ -550,3 +551,11 @@ def test_negative_size_is_refused_and_the_file_is_unchanged() -> None:
         with pytest.raises(ValueError, match="0 bytes or more, not -1"):
             service.write(0, lambda: service.clients[0].filesystem.put(b"a", [], -1))
         assert get(service, b"a") == b"old"
+
+
+def test_a_waiting_reader_goes_on_after_read_errors_on_most_masters() -> None:
+    with closing(Service(devices_with(3), grace=GRACE)) as service:
+        for node in (1, 2):
+            service.devices[node].faults.append(Fault(Kind.READ_ERROR, times=1))
+        files = service.clients[0].filesystem
+        assert service.read(0, lambda: files.size_of(b"a"), fail_after(3000)) == len(FILES[b"a"])

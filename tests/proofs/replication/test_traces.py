@@ -1,10 +1,14 @@
 """The check of traces accepts only runs of the proved protocol."""
 
+from random import Random
+
 import pytest
 
-from hammer2_proofs.replication.traces import Committed, Flushed, PageRun, Promised
+from hammer2_proofs.engines.mutation.injection import Edit, injected
+from hammer2_proofs.replication.traces import Committed, Flushed, PageRun, Promised, Read
 from hammer2_proofs.support.promises import Violation
 from hammer2_spec.replication.survival import Tid
+from tests.support.trace_kit import audit
 
 
 def recovered_on(*nodes):
@@ -40,3 +44,46 @@ def test_acknowledgement_on_a_minority_is_named():
     run.follow(Flushed(0, Tid(2, 1), Tid(2, 1), frozenset()))
     with pytest.raises(Violation, match=r"the write was acknowledged on 1 of 3 masters \[0\]; expected at least 2"):
         run.follow(Committed(Tid(2, 1)))
+
+
+def random_run(dice):
+    """Offer random observations, which no real cluster has made, and return the run of those that are accepted."""
+    masters, first = dice.choice([2, 3, 3, 4, 5]), Tid(0, 1)
+    run, contents = PageRun(masters, Flushed(0, first, first, frozenset()), 0), {first: first}
+    for _ in range(150):
+        highest = max(master.promised for master in run.state.masters)
+        node, epoch = dice.randrange(masters), max(1, highest - dice.choice([0, 0, 0, 1, 2]))
+        tid = Tid(epoch, dice.choice([0, 0, 1, 1, 2, 3]))
+        content = contents.get(tid, tid if tid.sequence else dice.choice([*contents.values()]))
+        flushed, promised = Flushed(node, tid, content, frozenset()), Promised(node, epoch + (dice.random() < 0.2))
+        observation = dice.choice([flushed, flushed, flushed, promised, promised, Committed(tid), Read(tid)])
+        try:
+            run.follow(observation)
+        except Violation:
+            accepted, run = run.observations[:-1], PageRun(*run.start)
+            for earlier in accepted:
+                run.follow(earlier)
+        else:
+            if observation is flushed:
+                contents[tid] = content
+    return run
+
+
+@pytest.mark.slow
+def test_every_accepted_random_trace_is_a_run_of_the_protocols_own_actions():
+    dice = Random(1)
+    runs = [random_run(dice) for _ in range(40)]
+    for run in runs:
+        audit(run)
+    assert sum(bool(run.state.known) for run in runs) >= 10
+
+
+@pytest.mark.slow
+def test_the_audit_notices_a_winner_with_promises_that_it_never_got():
+    everybody = Edit(
+        f"{PageRun.__module__}:PageRun._win",
+        "frozenset(n for candidate in counted for n in candidate.votes)",
+        "frozenset(range(len(self.state.masters)))",,
+    )
+    with injected(everybody), pytest.raises(AssertionError, match="is refused"):
+        audit(random_run(Random(1)))

@@ -7,7 +7,7 @@ before the next pass (``reclaim``).
 
 from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
-from typing import Final
+from typing import ClassVar, Final
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import deref
@@ -80,6 +80,8 @@ class Resync:
     write or a session is to start another pass.
     """
 
+    _steps_type: ClassVar[type[NodeSteps]] = NodeSteps
+
     def __init__(
         self,
         on: FrontEnd,
@@ -111,7 +113,7 @@ class Resync:
         on.longest_step = patience
         self.progress = Progress()
         """The progress of the present or the last run."""
-        self._steps: Final = NodeSteps(on, target, pmp, chains, control, failures)
+        self._steps: Final = self._steps_type(on, target, pmp, chains, control, failures)
         self.reclaimer: Final = Reclaimer(self._steps)
         self.removed_snapshots: Final = self.reclaimer.removed_snapshots
         """The labels of the snapshots that the target has dropped to free space."""

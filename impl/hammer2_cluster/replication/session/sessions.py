@@ -162,6 +162,19 @@ class Session:
                 self._control.queue.completed(self._c)
             return found
 
+    async def read_before_a_retry(self, look: Callable[[], Awaitable[Result]]) -> Result:
+        """Read, for a caller that waits for the quorum if this fails. Raises as ``read`` does.
+
+        A read needs no session, but the repair of a read error does. Without one, the caller would wait for ever.
+        """
+        held = self._on.held()
+        try:
+            return await self.read(look)
+        except UnavailableError:
+            self._on.release_since(held)
+            await self.record_replacements()
+            raise
+
     async def vote_without_session(self) -> Vote:
         """Return a version to read although no session can open, and its holders. Raises UnavailableError."""
         async with turn(self._context):

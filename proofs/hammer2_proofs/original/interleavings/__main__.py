@@ -43,6 +43,7 @@ from hammer2_proofs.original.interleavings.parts import (
     RemoveRepairs,
     Replay,
     Restarts,
+    Retries,
     Trees,
     sample_and_rest,
 )
@@ -79,6 +80,7 @@ STANDARD: Final[Sequence[Part]] = (
     Restarts(PREPARED),
     Absences(BESIDE_A_READER, Coverage.ONCE),
     Replay(OF_THE_OTHER_RULES, depth=0),
+    Retries(every=12),
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -99,6 +101,8 @@ DEEP: Final[Sequence[Part]] = (
     Interface.ALL_LOSSES,
     *(Absences(shape, Coverage.PAIRS) for shape in WITH_A_READER),
     *(AllRules(shape, depth=2 if bounds.slaves else 1) for shape, bounds in SMALLEST.items()),
+    Retries(every=1),
+    Trees.OTHER_SINGLE,
 )
 
 
@@ -128,6 +132,8 @@ def summary(totals: Counter[str]) -> str:
         results.append(f"{totals['trees']:,} resyncs of changed trees")
     if totals["interface"]:
         results.append(f"{totals['interface']:,} cases from the interface")
+    if totals["retries"]:
+        results.append(f"{totals['retries']:,} losses of a quorum for which an operation waits")
     if totals["sequences"]:
         results.append(f"{totals['sequences']:,} short runs from prepared states")
     if totals["all rules"]:

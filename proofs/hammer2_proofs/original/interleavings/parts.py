@@ -16,13 +16,14 @@ from hammer2_proofs.original.interleavings.cluster.interface.losses import losse
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Outcome
 from hammer2_proofs.original.interleavings.cluster.interface.statements import documented_outcomes
 from hammer2_proofs.original.interleavings.cluster.prepared import Prepared
+from hammer2_proofs.original.interleavings.cluster.retries import retries
 from hammer2_proofs.original.interleavings.cluster.trees.search import (
     STARTS,
     Case,
     outlived_elements,
     related_pairs,
     sampled_pairs,
-    single_changes,
+    split_single_changes,
 )
 from hammer2_proofs.original.interleavings.cluster.trees.uneven import UnevenCase, uneven_cases
 from hammer2_proofs.original.interleavings.failures import Failure
@@ -128,16 +129,32 @@ class Restarts(NamedTuple):
         return Runs("a restart of each prepared state without each master", "sequences", runs)
 
 
+class Retries(NamedTuple):
+    """Operations that lose their quorum at every so many moments, and wait for it."""
+
+    every: int
+
+    def runs(self) -> Runs:
+        """Return a run for each moment of the loss. It tries every moment of the return."""
+        title = f"operations that wait for a quorum, which they lose at 1 of {self.every} moments"
+        return Runs(title, "retries", [partial(_report, retry.failure, title) for retry in retries(self.every)])
+
+
 class Trees(Enum):
     """Changes of small trees on the reference cluster, which one node misses or alone has."""
 
-    SINGLE = "every single change"
+    SINGLE = "every single change is missed, and one of each kind is lost"
+    OTHER_SINGLE = "the other single changes are lost"
     PAIRS = f"a sample of pairs of changes, seed {DEFAULT_SEED}"
 
     def runs(self) -> Runs:
         """Return a run for each case."""
         where = f"{len(STARTS)} small trees"
-        cases = single_changes() if self is Trees.SINGLE else sampled_pairs(DEFAULT_SEED)
+        if self is Trees.PAIRS:
+            cases = list(sampled_pairs(DEFAULT_SEED))
+        else:
+            standard, others = split_single_changes()
+            cases = standard if self is Trees.SINGLE else others
         return Runs(f"{where}: {self.value}", "trees", [partial(_report, case.failure, where) for case in cases])
 
 
@@ -230,7 +247,7 @@ class RemoveRepairs:
         print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
 
 
-OnCluster = Replay | Restarts | Absences | Trees | Interface | Classes | AllRules
+OnCluster = Replay | Restarts | Retries | Absences | Trees | Interface | Classes | AllRules
 Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
 Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs | Classes | AllRules
 
@@ -245,12 +262,12 @@ def sample_and_rest(part: Part) -> tuple[list[Piece], list[Piece]]:
         case Replay(states, depth):
             drawn, rest = drawn_and_rest(states, ONE_IN)
             return [Replay(drawn, depth)], [Replay(rest, depth)]
-        case Restarts() | Absences() | Trees() | Interface():
+        case Restarts() | Retries() | Absences() | Trees() | Interface():
             return _split_runs(part)
     return [], [part]
 
 
-def _split_runs(part: Restarts | Absences | Trees | Interface) -> tuple[list[Piece], list[Piece]]:
+def _split_runs(part: Restarts | Retries | Absences | Trees | Interface) -> tuple[list[Piece], list[Piece]]:
     title, total, runs = part.runs()
     if part in (Interface.OUTCOMES, Interface.LOSSES):
         sample, rest = [*runs], []

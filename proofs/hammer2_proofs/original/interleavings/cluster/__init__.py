@@ -2,4 +2,5 @@
 
 ``machine`` takes random runs, and ``exhaustive`` takes every short sequence. The other searches cover the ``absences``
 of a node, changes of small ``trees``, the ``classes`` of states, and the runs that are derived from its ``interface``.
+``followed`` checks each step against the proved protocol.
 """

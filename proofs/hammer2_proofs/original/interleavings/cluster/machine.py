@@ -5,10 +5,10 @@ from typing import Final
 
 from hypothesis.stateful import initialize
 
-from hammer2_cluster.reference.inspection import StrictCluster
 from hammer2_proofs.original.interleavings import coverage, invariants
 from hammer2_proofs.original.interleavings.bounds import CACHE, LINKS, Bounds, check_bounds
 from hammer2_proofs.original.interleavings.cluster._released import ReleasedMachine
+from hammer2_proofs.original.interleavings.cluster.followed import FollowedCluster
 from hammer2_proofs.original.interleavings.cluster.linked_subject import LinkedSubject
 from hammer2_proofs.original.interleavings.cluster.subject import ReferenceSubject
 from hammer2_proofs.original.interleavings.cluster.trees.model import first_version
@@ -37,7 +37,7 @@ class InterleavingMachine(ReleasedMachine):
         """Create the cluster."""
         check_bounds(bounds)
         new_cluster = partial(
-            StrictCluster,
+            FollowedCluster,
             bounds.masters,
             slaves=bounds.slaves,
             soft_masters=bounds.soft_masters,

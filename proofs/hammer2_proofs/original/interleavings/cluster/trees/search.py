@@ -196,6 +196,23 @@ def single_changes() -> Iterator[Case]:
             yield Case(name, lost=[[change]])
 
 
+def split_single_changes() -> tuple[list[Case], list[Case]]:
+    """Return the single changes of the standard run, and the others.
+
+    The standard run misses every change, but loses only the first of each verb in each tree.
+    """
+    standard, others = [], []
+    lost: set[tuple[str, str, int]] = set()
+    for case in single_changes():
+        kinds = {(case.start, change.verb, change.path[0]) for commit in case.lost for change in commit}
+        if kinds & lost:
+            others.append(case)
+        else:
+            standard.append(case)
+        lost |= kinds
+    return standard, others
+
+
 def sampled_pairs(seed: int) -> Iterator[Case]:
     """Yield one case for each first tree, each pair of verbs, and each timing of two changes."""
     dice = Random(seed)  # noqa: S311 - a test must repeat its draws

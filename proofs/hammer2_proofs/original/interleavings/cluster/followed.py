@@ -1,0 +1,161 @@
+"""A reference cluster whose steps must be steps of the proved protocol, ``hammer2_spec.replication.survival``.
+
+``stored_in`` is the abstraction function: it turns the bytes of a disk into a promise and a version. ``PageRun`` then
+finds the protocol's steps for each change. A disk counts only while its master is connected. A version that a master
+stores just before a crash, and does not report, is therefore seen when it returns, or never if its mount undoes it.
+"""
+
+from collections import deque
+from collections.abc import Callable, Hashable, Sequence
+from functools import lru_cache, partial
+from typing import Any, Final, NamedTuple
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.reference.contents import elements_in
+from hammer2_cluster.reference.disk import Disk, Image
+from hammer2_cluster.reference.inspection import StrictCluster
+from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.replication.state.actions import Action
+from hammer2_cluster.replication.state.control import Control
+from hammer2_cluster.storage.device.device import MIN_BLOCK_BYTES
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
+from hammer2_cluster.storage.tree.promises import promised_in
+from hammer2_proofs.original.interleavings.invariants import violation
+from hammer2_proofs.replication.survival.notation import shown
+from hammer2_proofs.replication.traces import Committed, Flushed, PageRun, Promised, Read, tid_of
+from hammer2_proofs.support.promises import Violation, require
+from hammer2_spec.replication.survival import Epoch, Tid
+from hammer2_spec.vocabulary import MAXCLUSTER
+
+FOLLOWS: Final = "every_step_follows_the_proved_protocol"
+
+
+class Stored(NamedTuple):
+    """A master's disk, as the protocol sees it."""
+
+    promised: Epoch
+    tid: Tid
+    content: Hashable
+    """Every element of the directory and of the snapshots."""
+
+
+@lru_cache(maxsize=2 * MAXCLUSTER)
+def stored_in(image: Image) -> Stored:
+    """Return the promise and the confirmed version in an image. To store a version also promises its epoch."""
+    roots = dict(elements_in(image))
+    live = roots.pop(dirhash(LABEL))
+    tid = tid_of(live.tid)
+    promised = max(promised_in(Disk(image).block_at(PROMISE_OFFSET, MIN_BLOCK_BYTES)), tid.epoch)
+    return Stored(Epoch(promised), tid, (live._replace(tid=0), *sorted(roots.items())))
+
+
+class _Event(NamedTuple):
+    """Something that has happened within a step of the cluster."""
+
+    name: str
+    check: Callable[[], None]
+
+
+class Follower:
+    """Notes the events of a step, and checks them afterwards, because the engine would catch an error."""
+
+    def __init__(self, masters: Sequence[Disk]) -> None:
+        """Start with masters that all hold one version."""
+        first = stored_in(masters[0].durable)
+        self.run: Final = PageRun(len(masters), Flushed(0, first.tid, first.tid, frozenset()), first.promised)
+        self._masters: Final = masters
+        self._seen: Final[dict[int, Image]] = {}
+        self._unchecked: Final = deque[_Event]()
+        self._contents: Final = {first.tid: first.content}
+        self._first_tids: Final = {first.content: first.tid}
+
+    def watch(self, engine: SteppedEngine) -> None:
+        """Follow a new engine. The run goes on across restarts, after which the engine's own state can be wrong."""
+        control = engine.control
+        vars(control)["attempt"] = partial(self._attempt, control, control.attempt)
+        engine.checks.append(partial(self._check_step, control))
+        self._note_disks(control)
+
+    def _attempt(
+        self,
+        control: Control,
+        attempt: Callable[..., bool],
+        action: str,
+        *indices: int,
+        **options: Any,  # noqa: ANN401 - passed on unchanged
+    ) -> bool:
+        if not attempt(action, *indices, **options):
+            return False
+        self._note_disks(control)
+        if action == Action.PROMISE:
+            master = indices[1]
+            self._note(f"the promise of master {master}", self._check_promise, master, self._masters[master].durable)
+        elif action in (Action.READY, Action.ACKNOWLEDGE):
+            committed = Committed(tid_of(control.now.client(indices[0]).tid))
+            self._note(f"the commit of client {indices[0]}", self.run.follow, committed)
+        elif action in (Action.READ, Action.READ_AGAIN):
+            self._note("a read", self.run.follow, Read(tid_of(deref(control.now.agreed_tid(control.setup)))))
+        return True
+
+    def _note(self, name: str, check: Callable[..., None], *arguments: object) -> None:
+        self._unchecked.append(_Event(name, partial(check, *arguments)))
+
+    def _note_disks(self, control: Control) -> None:
+        for master in self._connected(control):
+            image = self._masters[master].durable
+            if image is not self._seen.get(master):
+                self._seen[master] = image
+                self._note(f"the flush or mount of master {master}", self._check_disk, master, image)
+
+    def _connected(self, control: Control) -> list[int]:
+        nodes = control.state.nodes
+        return [master for master, disk in enumerate(self._masters) if disk.has_power and nodes[master].connected]
+
+    def _check_step(self, control: Control) -> None:
+        """Raise AssertionError unless the events are a sequence of the protocol's steps, which may be empty."""
+        self._note_disks(control)
+        for master in self._connected(control):
+            self._note(f"the engine's record of master {master}", self._check_record, control, master)
+        while self._unchecked:
+            event = self._unchecked.popleft()
+            try:
+                event.check()
+            except Violation as refusal:
+                self._unchecked.clear()
+                raise violation(FOLLOWS, f"at {event.name}: {str(refusal).splitlines()[0]}") from None
+
+    def _check_promise(self, master: int, image: Image) -> None:
+        self.run.follow(Promised(master, stored_in(image).promised))
+
+    def _check_disk(self, master: int, image: Image) -> None:
+        promised, tid, content = stored_in(image)
+        before = self.run.state.masters[master]
+        require(promised >= before.promised, f"a promise never falls, but epoch {before.promised} became {promised}")
+        is_unchanged = content == self._contents.setdefault(tid, content)
+        require(is_unchanged, f"a tid never changes its content, but version {shown(tid)} had another one before")
+        if tid != before.disk.tid:
+            self.run.follow(Flushed(master, tid, self._first_tids.setdefault(content, tid), frozenset()))
+
+    def _check_record(self, control: Control, master: int) -> None:
+        """The engine's guards use its record of a master. A mount sets that record outside the proved actions."""
+        real, record = self.run.state.masters[master], control.now.node(master)
+        recorded_tid = tid_of(record.durable_tid)
+        if record.promised < real.promised or recorded_tid != real.disk.tid:
+            raise Violation(
+                f"it must have the master's version {shown(real.disk.tid)} and at least its promise of epoch "
+                f"{real.promised}, but has version {shown(recorded_tid)} and epoch {record.promised}"
+            )
+
+
+class FollowedCluster(StrictCluster):
+    """A step raises AssertionError if the protocol does not allow it."""
+
+    follower: Follower | None = None
+
+    def _start_engine(self, clients: int) -> None:
+        super()._start_engine(clients)
+        if self.follower is None:
+            self.follower = Follower(self._disks[: self._engine.control.setup.masters])
+        self.follower.watch(self._engine)

@@ -1,0 +1,177 @@
+"""The real cluster follows the proved protocol, has no deadlock, and resumes an operation. Each check can fail."""
+
+from itertools import permutations
+
+import pytest
+
+from hammer2_cluster.reference import ReferenceCluster
+from hammer2_cluster.reference import operations as op
+from hammer2_cluster.reference.inspection import NO_DEADLOCK, StrictCluster, engine_of
+from hammer2_proofs.engines.mutation.injection import Edit, injected
+from hammer2_proofs.original.interleavings import __main__ as command
+from hammer2_proofs.original.interleavings import fixed_point, parts
+from hammer2_proofs.original.interleavings.cluster.absences import THREE_MASTERS, Coverage, absences_of
+from hammer2_proofs.original.interleavings.cluster.classes import moves, tour
+from hammer2_proofs.original.interleavings.cluster.followed import FOLLOWS
+from hammer2_proofs.original.interleavings.cluster.retries import RESUMES
+from hammer2_proofs.original.interleavings.model.values import World
+from hammer2_proofs.support.broken_rule import rule_broken_by
+from hammer2_proofs.support.options import DEFAULT_SEED
+from tests.support.trace_kit import audit
+
+REPLICATION = "hammer2_cluster.replication"
+
+
+def first_report(kind):
+    """Return the first failure of a part of the standard run."""
+    [part] = (part for part in command.STANDARD if isinstance(part, kind))
+    return next(filter(None, (run() for run in part.runs().runs)), "")
+
+
+# ---- the protocol
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "refusal"),
+    [
+        (
+            Edit(
+                f"{REPLICATION}.failure.failures:Failures.mount_again",
+                "await read_promise(device)",
+                "chain.bref.mirror_tid >> 32",
+            ),
+            "at the engine's record of master 1: it must have the master's version",
+        ),
+        (
+            Edit(f"{REPLICATION}.session.opening:Opener._promise", "await write_promise(volume.device, epoch)", "pass"),
+            "at the promise of master 0: the protocol refuses `",
+        ),
+        (
+            Edit(f"{REPLICATION}.session.flushing:write_headers", "await flush.sync(volume, tid)", "pass"),
+            "at the commit of client 0: version 1.0 counts as committed, and has reached no master's disk",
+        ),
+    ],
+    ids=["a returning node forgets its promise", "a promise is not stored", "a header is not stored"],
+)
+def test_a_refusal_names_the_rule_the_step_and_the_node(bug, refusal):
+    with injected(bug):
+        try:
+            report = first_report(parts.Restarts)
+        except AssertionError as error:  # already in the session that a new cluster opens
+            report = str(error)
+    assert f"{FOLLOWS} is violated: {refusal}" in report
+
+
+@pytest.mark.slow
+def test_the_accepted_traces_of_the_real_cluster_are_runs_of_the_protocols_own_actions():
+    for absence in absences_of(THREE_MASTERS, Coverage.ONCE):
+        machine = absence.new_machine(DEFAULT_SEED)
+        assert isinstance(machine.replay(absence.steps()), list)
+        assert machine.cluster.follower.run.state.known
+        audit(machine.cluster.follower.run)
+
+
+def pattern(disks):
+    """Return the order of three disks' tids, and which of their contents are equal, whatever their numbers are."""
+    ranks = sorted({tid for tid, _ in disks})
+
+    def in_order(ordered):
+        names = {}
+        return tuple((ranks.index(tid), names.setdefault(content, len(names))) for tid, content in ordered)
+
+    return min(map(in_order, permutations(disks)))
+
+
+def patterns_of_the_model(*, broken_sessions):
+    points = fixed_point.explore(World("MMM", clients=1, broken_sessions=broken_sessions)).points
+    return {pattern([node.disk[:2] for node in point.state.nodes]) for point in points}
+
+
+@pytest.mark.long
+def test_the_model_needs_its_broken_sessions_to_reach_the_ten_patterns_of_the_real_disks(monkeypatch):
+    real, make = set(), moves.Run.make
+
+    def noting(run, *arguments):
+        following = make(run, *arguments)
+        classifier = run._classifier  # noqa: SLF001 - it knows the version that a failed node would mount
+        tids = [classifier._mountable_tid(run._now, node) for node in range(3)]  # noqa: SLF001 - the same
+        real.add(pattern([(tid, classifier._contents[tid]) for tid in tids]))  # noqa: SLF001 - the same
+        return following
+
+    monkeypatch.setattr(moves.Run, "make", noting)
+    assert isinstance(tour.search_classes(moves.Scope(1), DEFAULT_SEED), tour.Counts)
+    assert len(real) == 10
+    assert patterns_of_the_model(broken_sessions=True) == real
+    assert len(patterns_of_the_model(broken_sessions=False)) == 6
+
+
+# ---- deadlocks
+
+A_RESYNC_OVERTAKES = Edit(
+    "hammer2_cluster.reference.stepping:_StepsInOrder.at", "self.on.would_overtake(node)", "False"
+)
+
+
+def resync_behind_a_late_snapshot(cluster):
+    with cluster.lock_read_only(1):
+        directory = cluster.lock_directory()
+        above = directory.call(op.lookup_init, directory.cluster, 0)
+        directory.call(op.lookup, above, 0, op.dirhash(b"file"), op.dirhash(b"file"), 0)
+        directory.call(op.snapshot, directory.cluster, "late")
+        directory.rollback()
+        cluster.resync(0)
+
+
+def test_a_resync_behind_a_late_snapshot_needs_no_remount():
+    with ReferenceCluster() as cluster:
+        resync_behind_a_late_snapshot(cluster)
+        assert engine_of(cluster).deadlocks == []
+        assert (cluster.resync(0), cluster.late_nodes, cluster.leaks()) == (True, [], [])
+
+
+def test_a_deadlock_fails_a_check_and_names_the_waits():
+    with injected(A_RESYNC_OVERTAKES), StrictCluster() as cluster, pytest.raises(AssertionError) as raised:
+        resync_behind_a_late_snapshot(cluster)
+    assert rule_broken_by(raised.value) == NO_DEADLOCK
+    assert "client 0 waits at node 0 for the lock" in str(raised.value)
+
+
+def test_a_deadlock_that_no_remount_ends_fails_a_check_too():
+    no_remount = Edit("hammer2_cluster.reference.stepping:SteppedEngine.step", "self._end_a_deadlock()", "False")
+    with (
+        injected(A_RESYNC_OVERTAKES, no_remount),
+        StrictCluster() as cluster,
+        pytest.raises(AssertionError, match=NO_DEADLOCK),
+    ):
+        resync_behind_a_late_snapshot(cluster)
+
+
+def test_a_users_program_goes_on_after_a_deadlock():
+    with injected(A_RESYNC_OVERTAKES), ReferenceCluster() as cluster:
+        resync_behind_a_late_snapshot(cluster)
+        assert len(engine_of(cluster).deadlocks) == 1
+        assert (cluster.resync(0), cluster.late_nodes, cluster.leaks()) == (True, [], [])
+
+
+# ---- retries
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "bug",
+    [
+        Edit(
+            "hammer2_cluster.runners.front_end:FrontEnd.perform",
+            "partial(self._nodes.differ_from, seen)",
+            "partial(self._nodes.differ_from, self._nodes.seen())",
+        ),
+        Edit(f"{REPLICATION}.session.sessions:Session.read_before_a_retry", "await self.record_replacements()", "pass"),
+    ],
+    ids=["a return during the attempt is missed", "no session repairs the read errors"],
+)
+def test_a_lost_wake_up_is_found(bug):
+    with injected(bug):
+        report = first_report(parts.Retries)
+        with pytest.raises(AssertionError, match=f"{RESUMES} .* client 0 waits for a quorum"):
+            exec("\n".join(report.splitlines()[1:]), {})  # noqa: S102 - our own output
