@@ -180,7 +180,6 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
         "takeover",
         "soft crash",
         "empty base",
-        "deadlock",
         "reader",
         "replaced table",
         "name",

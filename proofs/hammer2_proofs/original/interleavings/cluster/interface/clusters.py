@@ -12,11 +12,7 @@ from hammer2_cluster.reference.inspection import ClusterOnImages, disks_of, misc
 from hammer2_cluster.replication.outbox.marks import Conflict
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, TABLE_AT, InodeData
-from hammer2_proofs.original.interleavings.cluster.interface.elements import (
-    ELEMENTS,
-    file_in,
-    writable,
-)
+from hammer2_proofs.original.interleavings.cluster.interface.elements import ELEMENTS, file_in, writable
 from hammer2_proofs.original.interleavings.cluster.interface.forms import Form
 from hammer2_proofs.original.interleavings.cluster.interface.images import LABELS, NAMES, images_of
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import NEW, OLD, AnyLock

@@ -122,7 +122,7 @@ def covering_runs(
 def _balanced_runs(
     seed: str, combinations: Sequence[Arguments], limits: Sequence[Only]
 ) -> Iterator[tuple[Arguments, Form]]:
-    """Each dimension takes a new value, or else one that makes the most new pairs, or else the one that has cost least."""
+    """Each dimension takes a new value, or else one with the most new pairs, or else the one that has cost least."""
     dice = Random(seed)  # noqa: S311 - a test must repeat its draws
     uses: Counter[_Value] = Counter()
     meetings: Counter[tuple[_Value, _Value]] = Counter()

@@ -62,7 +62,6 @@ statement: Final = Statements()
 _Calls = Callable[[LockedDirectory, op.Cluster], object]
 """Calls under a lock on the directory, which get the element."""
 _THE_FILE: Final = Only("element", ["file"], "these calls use the name or the embedded data of the file")
-_TWO_COPIES: Final = Only("masters", (2, 3, 4, 5), "an edit of the only copy is on all nodes")
 _ROOT_FIELDS: Final = {"flags": OP_FLAGS_AT, "pfs_nmasters": 0x86, "pfs_type": 0x87, "pfs_clid": 0x90, "name": 0x100}
 
 
@@ -169,7 +168,9 @@ _MISTAKES: Final[Mapping[str, tuple[_Calls, str]]] = {
 @statement(
     SPACE_FOR_ENTRIES.when(mistake=["taken back"]),
     _THE_FILE.when(mistake=["taken back"]),
-    _TWO_COPIES,
+    Only("masters", (2, 3, 4, 5), "an edit of the only copy is on all nodes").when(
+        mistake=["no modsync", "in a callback", "before a snapshot", "taken back", "pfs_fsid", "identity", "pfs_clid"]
+    ),
     mistake=_MISTAKES,
 )
 def a_wrong_edit_commits_nothing(mistake: str, form: Form) -> None:

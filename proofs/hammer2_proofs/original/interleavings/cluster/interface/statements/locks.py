@@ -282,6 +282,6 @@ def a_discarded_lock_leaves_the_old_data(ending: str, is_changed: bool, form: Fo
         expect((after.data, cluster.text(0), after.epoch > before.epoch), (OLD, OLD, is_changed))
         if ending == "an error":
             expect(after.tid > before.tid, True)
-        admitted = form.masters + 1 if is_changed else form.masters  # the write has cost the slave its admission
+        admitted = form.masters + 1 if is_changed else form.masters  # only a new session admits the slave again
         expect(nodes_in(cluster, NodeState.IN_SYNC), list(range(admitted)))
         heal(cluster)

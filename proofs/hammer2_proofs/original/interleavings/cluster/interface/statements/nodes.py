@@ -297,7 +297,7 @@ def a_copy_takes_effect_as_a_whole(phase: str, form: Form) -> None:
         expect_health(cluster)
 
 
-@statement(A_SPARE_MASTER, WITH_LINKS)
+@statement(A_SPARE_MASTER, WITH_LINKS, Only("restarts", [False], "a cut is planned throughout"))
 def a_link_carries_exactly_its_planned_messages(form: Form) -> None:
     """All masters get the same number in a write. One has just enough, and one lacks the last."""
     with ClusterInForm(form, clients=1) as cluster:

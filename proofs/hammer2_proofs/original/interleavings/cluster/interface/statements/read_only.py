@@ -77,7 +77,7 @@ def the_retained_member_decides_and_a_cache_supplies(members: tuple[str, str], f
 
 @statement(current=[2, 3], event=["a vote", "a crash", "two crashes", "a crash of the slave"])
 def the_retained_member_takes_over(current: int, event: str, form: Form) -> None:
-    """Of the three followers, one cache has the version. The data stays that of the start, also without a master."""
+    """The second or third follower is a cache with the version. The data stays the same, also without a master."""
     slave = form.masters
     cache = slave + current - 1
     with ClusterInForm(form, slaves=1, caches=2) as cluster:
@@ -128,7 +128,7 @@ def only_masters_vote_and_only_a_resync_fills_the_others(follower: str, form: Fo
 
 @statement(
     A_SPARE_MASTER,
-    Only("space", ["plenty"], "that reader gets the late master reported as damaged, and its repair copies all").when(
+    Only("space", ["plenty"], "that reader gets the late master reported as damaged, and its repair needs space").when(
         event=["a reader"]
     ),
     change=["file", "directory", "snapshot"],
@@ -161,7 +161,7 @@ def a_retained_master_delays_a_write(change: str, event: str, form: Form) -> Non
                 writer.rollback()
         if event == "commit":
             expect(nodes_in(cluster, NodeState.IN_SYNC), list(range(form.majority + 1)))
-            expect([*cluster.late_nodes, *cluster.leaks()], [])
+            expect((cluster.nodes[0].data, cluster.late_nodes, cluster.leaks()), (NEW, [], []))
         heal(cluster)
         expect(cluster.nodes[0].data, NEW if is_committed else OLD)
         expect(cluster.snapshots(0), {b"kept": SIZES["small"]} if is_committed and change == "snapshot" else {})

@@ -30,6 +30,7 @@ from hammer2_proofs.original.interleavings.cluster.interface.outcomes import (
 statement: Final = Statements()
 _A_MASTER: Final = 0
 _THE_MEMBER: Final = 1
+"""Their numbers beside a single master."""
 
 
 def _write_softly(cluster: ClusterInForm, data: bytes, base: bytes | None = None) -> None:
