@@ -35,8 +35,8 @@ class OperationsPlayer(Player):
             self.machine.with_faults(step.arguments.get(_FAULTS, {}))
         elif _FAULTS in step.arguments:
             raise not_enabled(step)
-        if step.rule == "begin":  # releases up to 0.9.0 have saved no version
-            step = Step(step.rule, {"version": 1} | step.arguments)
+        if step.rule == "begin":  # releases up to 0.9.0 have saved no version, and 0.10.0 no choice of repairs
+            step = Step(step.rule, {"version": 1, "as_in_the_store": False} | step.arguments)
         super().take(_without_faults(step))
 
     def other_starts(self) -> list[Step]:

@@ -18,7 +18,10 @@ PLAYERS: Final = {
     "cluster": "hammer2_oracle.selfcheck.fuzz.cluster_player:ClusterPlayer",
 }
 """For the machines whose steps are not their Hypothesis rules."""
-WEIGHTS: Final = {"vote": 1, "sync": 1, "resolve": 1, "operations": 2, "interleavings": 8, "cluster": 7}
-"""The shares of a campaign's time. The 2015 code gets over half, and ``interleavings`` finds bugs most quickly."""
-RUNS: Final = {"vote": 2, "sync": 6, "resolve": 25, "operations": 12, "interleavings": 15, "cluster": 2}
+WEIGHTS: Final = {"vote": 1, "sync": 1, "resolve": 1, "operations": 4, "interleavings": 8, "cluster": 7}
+"""The shares of a campaign's time. The 2015 code gets over half, and ``interleavings`` finds bugs most quickly.
+
+``operations`` divides its share between repaired-2 and repaired-3.
+"""
+RUNS: Final = {"vote": 2, "sync": 6, "resolve": 25, "operations": 24, "interleavings": 15, "cluster": 2}
 """The runs of a round that has no time limit. They divide its time roughly as the weights do."""

@@ -4,6 +4,7 @@
 
 A "bad" answer is a fault, or any other answer but the usual one. MAX_BAD limits the bad answers in one run. Only one
 in SHARE of the cases gets the full limit; the others get one less. The output lists the cases by their limit.
+All that is under repaired-3. Every case also runs under repaired-2, as in the store, with one bad answer less.
 Sequences of whole steps follow, with their own bounds. The larger ones need MAX_BAD 2, and no --quick.
 """
 
@@ -25,7 +26,7 @@ from hammer2_proofs.original.operations.programs import ATTACHING, PROGRAMS, UND
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, cases, search
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 
 MAX_BAD = 2
 SHARE = 4
@@ -153,7 +154,7 @@ def _searched(piece: Piece) -> Coverage:
 def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) -> int:
     """Run all cases, until a rule is violated. Return 0 if none is and every possible answer was given, else 1."""
     began = cpu_seconds()
-    complete, bounded, across = Coverage(), Coverage(), Coverage()
+    complete, bounded, across, as_in_the_store = Coverage(), Coverage(), Coverage(), Coverage()
     pieces = []
     by_limit = limits(most_bad, share, quick=quick)
     for limit in sorted(by_limit, key=lambda limit: -1 if limit is None else limit):
@@ -161,6 +162,9 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
         summary = f"{counted(len(by_limit[limit]), 'case')} with {answers}"
         total = complete if limit is None else bounded
         pieces.append(Piece(partial(search, by_limit[limit], REPAIRED_3, limit), total, summary))
+    every, fewer = cases(PROGRAMS, WORLDS), max(most_bad - 1, 0)
+    summary = f"{counted(len(every), 'case')} under repaired-2, with up to {fewer} bad answers in a run"
+    pieces.append(Piece(partial(search, every, REPAIRED_2, fewer), as_in_the_store, summary))
     for bounds in sequences.QUICK if quick or most_bad < MAX_BAD else sequences.FULL:
         of_this_size = bounds.cases()
         summary = (
@@ -183,7 +187,8 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
         f"operations, repaired-3: {len(PROGRAMS)} programs on {len(WORLDS)} clusters, 0 violations in "
         f"{complete.runs:,} runs that exhaust small clusters, and {bounded.runs:,} with up to "
         f"{counted(most_bad, 'injected fault')}, the last in one of {counted(share, 'case')}; "
-        f"{across.runs:,} runs of sequences; {cpu_seconds() - began:.0f} CPU-seconds"
+        f"{across.runs:,} runs of sequences; {as_in_the_store.runs:,} runs under repaired-2; "
+        f"{cpu_seconds() - began:.0f} CPU-seconds"
     )
     return 1 if never else 0
 

@@ -9,7 +9,7 @@ the end, no reference or lock may remain.
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, ClassVar, Self, TypeVar
+from typing import Any, ClassVar, Final, Self, TypeVar
 
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -27,6 +27,9 @@ from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 from hammer2_spec.vocabulary import KEY_MAX, Lookup, Resolve
 
 Method = TypeVar("Method", bound=Callable[..., None])
+
+_SEED: Final = st.shared(st.integers(0, 2**32), key="seed")
+"""It also selects the repairs. A further draw would change the meaning of the choices that releases have saved."""
 
 
 def _step(**arguments: Any) -> Callable[[Method], Method]:  # noqa: ANN401 - the strategies of a rule
@@ -72,12 +75,17 @@ class OperationsMachine(RuleBasedStateMachine):
         return self
 
     @initialize(
-        seed=st.integers(0, 2**32), world=st.sampled_from(sorted(WORLDS)), bad=st.integers(0, 5), version=st.just(2)
+        seed=_SEED,
+        world=st.sampled_from(sorted(WORLDS)),
+        bad=st.integers(0, 5),
+        version=st.just(2),
+        as_in_the_store=_SEED.map(lambda seed: seed % 2 == 1),
     )
-    def begin(self, seed: int, world: str, bad: int, version: int = 2) -> None:
-        """Version 1 is for the runs that releases up to 0.9.0 have saved, which need their own repairs and answers.
+    def begin(self, seed: int, world: str, bad: int, version: int = 2, as_in_the_store: bool = False) -> None:
+        """Half of the runs are under repaired-2. So is version 1, which releases up to 0.9.0 have saved.
 
-        Those are runs of repaired-2, so they lack the rule across calls, which that set is known to break (F47).
+        That set is known to trust a node after a failed write (F47). So these runs read no unfilled block, and lack the
+        rule across calls.
         """
         if version not in (1, 2):
             raise StaleStepError(f"the machine has no version {version}")
@@ -85,9 +93,10 @@ class OperationsMachine(RuleBasedStateMachine):
             raise StaleStepError(f"there is no world {world!r}")
         self._world = WORLDS[world]
         self.answers = NamedAnswers(seed, bad, lambda: self.client.model.last_node)
-        semantics = REPAIRED_2 if version == 1 else REPAIRED_3
+        as_in_the_store |= version == 1
+        semantics = REPAIRED_2 if as_in_the_store else REPAIRED_3
         self.client = Client(self._world.specs, self._world.nmasters, semantics, self.answers)
-        if version == 1:
+        if as_in_the_store:
             self.answers.unasked = AFTER_A_FAILED_WRITE
             self.client.checks_across_calls = False
         self.client.observer = self.observer

@@ -240,7 +240,11 @@ def exactly_the_readable_members_are_asked(
     by_the_last_vote = quorum_rules.readable_among(on, cparent, before.members, failed, before.flags)
     by_a_new_vote = set() if before.error else quorum_rules.readable_among(on, cparent, before.members, failed)
     searches = _searches(cparent, OLD)
-    if not searches.keys() <= by_the_last_vote | by_a_new_vote:
+    may_be_asked = by_the_last_vote | by_a_new_vote
+    if not (on.semantics.kept_unreadable or before.error) and (removed := failed - OLD.failed_slots):  # finding F48
+        rest = {slot: chain for slot, chain in before.members.items() if slot not in removed}
+        may_be_asked |= quorum_rules.readable_among(on, cparent, rest, failed)
+    if not searches.keys() <= may_be_asked:
         return False
 
     scanning = None if cluster is None else scanning_slots(on, before.members, elements, key_end)

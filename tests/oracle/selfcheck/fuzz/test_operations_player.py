@@ -1,12 +1,16 @@
 """The faults of ``operations`` stay with their steps."""
 
+from collections import Counter
+
 import pytest
 
 from hammer2_oracle.selfcheck.fuzz import machines, record
 from hammer2_oracle.selfcheck.fuzz.examples import Step, example_in
 from hammer2_oracle.selfcheck.fuzz.failed_runs import play
 from hammer2_oracle.selfcheck.fuzz.player import new_player
+from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import Judge, Violation
+from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 
 SEEDED = (
@@ -49,11 +53,42 @@ def test_a_failure_that_needs_two_faults_in_a_long_run_is_shrunk_to_them(monkeyp
         exec(turn.failed.program, {})  # noqa: S102 - our own output
 
 
-@pytest.mark.parametrize(("version", "semantics"), [({}, REPAIRED_2), ({"version": 2}, REPAIRED_3)])
-def test_only_a_run_that_an_earlier_release_has_saved_lacks_the_rule_across_calls(version, semantics):
+def test_under_repaired_2_a_master_takes_over_from_a_soft_member_that_an_ascent_cannot_read():
+    """That is finding F48, which the contracts of that set must allow."""
+    state = OperationsMachine()
+    state.begin(seed=0, world="a soft slave and a master", bad=0, as_in_the_store=True)
+    state.open(shared=False)
+    state.with_faults({"node 0: block on the way": "one that cannot be read"}).lookup(beg=0, nolock=False, stale=None)
+    state.close()
+    state.open(shared=False)
+    state.with_faults({"node 0: parent when nothing is found": "a block below"}).lookup(beg=3, nolock=False, stale=None)
+    state.with_faults({"node 0: load": "read error"}).lookup(beg=0, nolock=False, stale=None)
+    assert state.child.focus.hmp == 1
+
+
+@pytest.mark.slow
+def test_new_runs_have_both_sets_of_repairs(monkeypatch):
+    sets = Counter()
+
+    def client(specs, nmasters, semantics, answers):
+        sets[semantics] += 1
+        return Client(specs, nmasters, semantics, answers)
+
+    monkeypatch.setattr("hammer2_proofs.original.operations.machine.Client", client)
+    turn = machines.Turn("operations", seed=1)
+    turn.generate_runs(20)
+    assert turn.failed is None
+    assert min(sets[REPAIRED_2], sets[REPAIRED_3]) >= 5
+
+
+@pytest.mark.parametrize(
+    ("version", "semantics"),
+    [({}, REPAIRED_2), ({"version": 2}, REPAIRED_3), ({"version": 2, "as_in_the_store": True}, REPAIRED_2)],
+)
+def test_only_a_run_of_repaired_2_lacks_the_rule_across_calls(version, semantics):
     player = new_player("operations")
     player.take(Step("begin", {"seed": 0, "world": "a master", "bad": 0, **version}))
     player.machine.client.model.nodes[0].elements()[0].parent = None
     error = play(player, [Step("open", {"shared": False}), Step("scan", {"by_key": False, "nolock": False})]).error
     assert player.machine.client.on.semantics == semantics
-    assert isinstance(error, Violation) == bool(version)
+    assert isinstance(error, Violation) == (semantics == REPAIRED_3)

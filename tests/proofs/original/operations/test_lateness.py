@@ -27,26 +27,8 @@ def run(program, world, *options):
     return CliRunner().invoke(main, ["--world", world, "--program", program, *options])
 
 
-HARMLESS_UNDER_REPAIRED_3 = [
-    "a late member that has failed a write stays",
-    "a late slave leaves because it is not written",
-    "a late member that cannot read is kept",
-    "a load before any vote takes the fastest of several versions",
-    "a search goes on without a new vote after the loss of its focus",
-    "only the first member that has failed leaves",
-]
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("repairs_of_the_store")
-@pytest.mark.parametrize("name", HARMLESS_UNDER_REPAIRED_3)
-def test_the_store_has_no_bug_that_repaired_3_would_hide(name):
-    result = run(*BUGS[name].check.split("; "))
-    assert result.exit_code == 0, result.output
-
-
 @pytest.mark.long
-@pytest.mark.parametrize("name", [name for name in BUGS if name not in HARMLESS_UNDER_REPAIRED_3])
+@pytest.mark.parametrize("name", BUGS)
 def test_a_bug_fails_the_step(name):
     """`make verify` shows that these searches pass without the bug."""
     with injected(*BUGS[name].edits):

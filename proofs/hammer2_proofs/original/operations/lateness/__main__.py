@@ -26,6 +26,7 @@ from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
+from hammer2_spec.original.semantics import describe
 
 _KINDS: Final = {
     Faults.DISCONNECTS: "disconnect",
@@ -85,8 +86,7 @@ def search_size(size: Size, programs: Mapping[str, Program], *, deep: bool, keep
         if violation := result.violation:
             text = report(size, result, deep=deep)
             if not keep_going:
-                repairs = "repaired-2" if size.as_in_the_store else "repaired-3"
-                raise NotPassed(f"{text}\nlate nodes, {repairs}: {violation}")
+                raise NotPassed(f"{text}\nlate nodes, {describe(size.semantics)}: {violation}")
             reports.setdefault((violation.rule, violation.operation), text)
     return Searched(runs, reports)
 
@@ -120,9 +120,10 @@ def verify(
         print(failure)
         return failure.status
     print("Heuristic reductions of every size:", *REDUCTIONS, sep="\n  ")
+    repairs = " and ".join(sorted({describe(size.semantics) for size in sizes}))
     restriction = f"only a sample, seed {DEFAULT_SEED}: " if quick else ""
     print(
-        f"{restriction}late nodes, repaired-3: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
+        f"{restriction}late nodes, {repairs}: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
         f"programs: {len(programs)}, "
         f"worlds: {len({size.name for size in sizes})}; {cpu_seconds() - began:.0f} CPU-seconds"
     )

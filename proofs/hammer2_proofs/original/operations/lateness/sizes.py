@@ -21,7 +21,18 @@ ONE_OF_EACH_KIND: Final = (
 )
 """The uneven worlds of the default search."""
 
-_UNEVEN_SIZES: Final = [Size(name, calls=2) for name in ONE_OF_EACH_KIND]
+_AS_IN_THE_STORE: Final = (
+    "three masters, the last has a key too many",
+    "three masters with embedded data",
+    "three masters and a slave",
+    "a soft slave and a soft master",
+)
+"""Those that it runs under repaired-2."""
+
+_UNEVEN_SIZES: Final = [Size(name, calls=2, as_in_the_store=name in _AS_IN_THE_STORE) for name in ONE_OF_EACH_KIND]
+_ONE_FAULT: Final = Size("three masters", calls=2, faults=1)
+_SOFT_MASTERS: Final = Size("two soft masters", calls=1, faults=1, whole_clusters=True)
+_FIVE_MASTERS: Final = Size("five masters with block tables", calls=1, faults=2, whole_clusters=True)
 _TWO_MASTERS: Final = Size("two masters", calls=1, faults=2, whole_clusters=True)  # every node may fail
 _TWO_BAD_BLOCKS: Final = Size("three masters", calls=2, faults=2, kinds=Faults.BAD_ANSWERS, alike_faults=False)
 _SCAN: Final = _TWO_BAD_BLOCKS._replace(name="three masters with three keys", program=BOUNDED_SCAN)
@@ -31,7 +42,9 @@ DEFAULT: Final = (
     Size("three masters", calls=3, paces=tuple(Pace)),
     *_UNEVEN_SIZES,
     _TWO_MASTERS,
-    Size("three masters", calls=2, faults=1),
+    _ONE_FAULT,
+    _ONE_FAULT._replace(calls=1, as_in_the_store=True),
+    _ONE_FAULT._replace(program="edit the root", as_in_the_store=True),
     Size("three masters", calls=1, faults=1, kinds=Faults.CANCELLATIONS, whole_clusters=True),
     Size("three masters of which none agree", calls=1, faults=1, kinds=Faults.DISCONNECTS),
     Size(
@@ -42,8 +55,9 @@ DEFAULT: Final = (
         only_masters=True,
         whole_clusters=True,
     ),
-    Size("two soft masters", calls=1, faults=1, whole_clusters=True),
-    Size("five masters with block tables", calls=1, faults=2, whole_clusters=True),
+    _SOFT_MASTERS,
+    _SOFT_MASTERS._replace(kinds=Faults.DISCONNECTS, as_in_the_store=True),
+    _FIVE_MASTERS._replace(kinds=Faults.BAD_ANSWERS, as_in_the_store=True),
     _TWO_BAD_BLOCKS._replace(program="look across the end of a block"),
     _SCAN,
     _SCAN._replace(calls=1, episodes=2, as_in_the_store=True),
@@ -54,6 +68,8 @@ SAMPLE: Final = (_TWO_MASTERS, *drawn_and_rest(_UNEVEN_SIZES, one_in=5)[0])
 """The sizes with which every search begins, and all that ``--quick`` searches."""
 DEEP: Final = (
     *DEFAULT,
+    _ONE_FAULT._replace(as_in_the_store=True),
+    _FIVE_MASTERS,
     _SCAN._replace(episodes=2, as_in_the_store=True),
     Size("three masters", calls=20, paces=tuple(Pace), shared_episodes=False),
     Size("three masters", calls=2, episodes=3),
