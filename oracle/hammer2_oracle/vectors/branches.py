@@ -38,6 +38,7 @@ UNREACHABLE: Final[Mapping[tuple[str, bool], Mapping[str, str]]] = {
 
 NO_LATE_NODE: Final = "no node is late in a sequential run"
 UNTOLD: Final = "a trace cannot express that io_getblk failed"
+PROMPT_READS: Final = "no member fails or leaves during the load of a sequential run"
 NO_MARKS: Final = "only marked_nodes follows the progress of a write, or sets a mark"
 NO_SOFT_MASTERS: Final = "only no_soft_fallback lists the soft masters"
 NOT_CANCELLED: Final = "no call is cancelled in a sequential run"
@@ -87,6 +88,24 @@ UNREACHABLE_IN_OPERATIONS: Final[Mapping[tuple[tuple[str, bool], ...], Mapping[t
             "if on.semantics.marked_nodes and error_of(on.semantics, cluster, i, ochain):",
             True,
         ): NO_LATE_NODE,
+        ("data", "chain is not None and not error_of(on.semantics, cluster, i, chain))", False): PROMPT_READS,
+        (
+            "data",
+            "condition: if not read.error and not is_still_a_source(on, read.cluster, read.lbase, read.chain):",
+            True,
+        ): PROMPT_READS,
+        (
+            "data",
+            "operand: if not read.error and not is_still_a_source(on, read.cluster, read.lbase, read.chain):",
+            False,
+        ): UNTOLD,
+        ("data", "is_still_a_source(on, cluster, i, cluster.array[i].chain)]", True): UNTOLD,
+        ("data", "is_still_a_source(on, cluster, i, cluster.array[i].chain)]", False): UNTOLD,
+        ("marks", "if slot in self._pmp.behind or _has_an_error(self._cluster, slot):", True): NO_LATE_NODE,
+        ("marks", "if self.effects.setdefault(slot, Effect.RUNNING) is Effect.UNCHANGED:", True): NO_LATE_NODE,
+        ("marks", "if self.effects.get(slot) is not Effect.WHOLE:", True): NO_LATE_NODE,
+        ("marks", "if self.effects.get(slot) is not Effect.WHOLE:", False): NO_LATE_NODE,
+        ("marks", "written and written.error and type_of(cluster, slot) == PfsType.SUPROOT:", False): NO_LATE_NODE,
     },
     (("marked_nodes", False),): {
         ("accessors", "i not in marked], change)", False): NO_MARKS,

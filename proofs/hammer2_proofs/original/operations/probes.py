@@ -16,7 +16,7 @@ from hammer2_proofs.original.operations.specialised import branch_points, functi
 
 MODULES: Final = (
     "accessors", "life_cycle", "locking", "membership", "modifying", "data", "matching", "lookups", "topology",
-    "snapshot", "writes", "searches", "ascent", "runner", "elements",
+    "snapshot", "writes", "searches", "ascent", "runner", "elements", "marks",
 )  # fmt: skip
 """The modules of the operations. The decision has its own mutation testing (`prove --mutation`)."""
 STATEMENT_KIND: Final = "statement"

@@ -724,7 +724,10 @@ class Code:
         )
 
     def _reached(self, roots: Sequence[str]) -> dict[str, dict[str, AnyFunction]]:
-        """Return the functions that the roots can reach through any name that they mention."""
+        """Return the functions that the roots can reach through any name that their bodies mention.
+
+        A class with a constructor must be mentioned too, or its methods are never called.
+        """
         mentioned = set(roots)
         has_grown = True
         found: dict[str, dict[str, AnyFunction]] = {module: {} for module in self._remaining}
@@ -733,11 +736,12 @@ class Code:
             for module, functions in self._remaining.items():
                 for name, function in functions.items():
                     owner, _, simple = name.rpartition(".")
-                    is_known = simple in mentioned or (simple == "__init__" and owner in mentioned)
+                    has_instances = owner in mentioned or f"{owner}.__init__" not in functions
+                    is_known = has_instances and (simple in mentioned or simple == "__init__")
                     if is_known and name not in found[module]:
                         found[module][name] = function
-                        mentioned |= {node.id for node in ast.walk(function) if isinstance(node, ast.Name)}
-                        mentioned |= {node.attr for node in ast.walk(function) if isinstance(node, ast.Attribute)}
+                        nodes = (node for statement in function.body for node in ast.walk(statement))
+                        mentioned.update(filter(None, map(_mentioned, nodes)))
                         has_grown = True
         return found
 
