@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from hammer2_cluster.core.enforcement import Kind
 from hammer2_cluster.original.contracts import descriptions
+from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_proofs.original.contracts import bounds
 from hammer2_proofs.support.paths import RESULTS
@@ -24,10 +25,13 @@ describes them. Lines refer to [the original](../explanation/trusted-base.md#the
 The step `operations` of `verify` checks all these contracts on small clusters. CrossHair also confirms the marked ones
 on every path, [within its bounds](#the-bounds-of-crosshair), but no [costly](reference-cluster.md#contracts) one.
 A contract with † applies only under the sequential runner, and so not in the reference cluster or the store.
+*Conservation* stands for three contracts: {conservation}.
 `make pages` writes this page.
 
 | C function | lines | Python function | contracts | findings |
 |---|---|---|---|---|"""
+CONSERVATION: Final = "; ".join(descriptions(ref, Kind.POSTCONDITION, costly=True, mark="†"))
+"""Every operation that sends steps has these contracts, and ``ref`` has no other costly one."""
 BOUNDS_HEAD: Final = """
 ## The bounds of CrossHair
 
@@ -57,7 +61,7 @@ def row(operation: Callable[..., Any], contracts: dict[str, Any]) -> str:
         if "checked_by" not in listed:
             sentences.append("**Confirmed by CrossHair.**")
     if costly := descriptions(operation, Kind.POSTCONDITION, costly=True, mark="†"):
-        sentences.append(f"*Costly:* {'; '.join(costly)}.")
+        sentences.append(f"*Costly:* {'; '.join(costly).replace(CONSERVATION, 'conservation')}.")
 
     numbers = [number for number, finding in FINDINGS.items() if lines_in(finding.lines) & lines_in(lines)]
     findings = ", ".join(f"[{number}](findings/{number}.md)" for number in numbers)
@@ -70,7 +74,7 @@ def page() -> str:
     rows = [row(operation, contracts) for operation in OPERATIONS]
     confirmed = [name for name, entry in contracts.items() if "checked_by" not in entry]
     limits = [f"- {statement}" for statement in bounds.statements(confirmed)]
-    return "\n".join([HEAD, *rows, BOUNDS_HEAD, *limits]) + "\n"
+    return "\n".join([HEAD.format(conservation=CONSERVATION), *rows, BOUNDS_HEAD, *limits]) + "\n"
 
 
 if __name__ == "__main__":

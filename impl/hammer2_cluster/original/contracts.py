@@ -109,13 +109,20 @@ def lock_order_contracts() -> Callable[[Function], Function]:
     )
 
 
-def mark_contracts(rule: Callable[..., bool]) -> Callable[[Function], Function]:
-    """Ensure one of the rules in ``marks``, and the rule for super-roots."""
+def mark_contracts(*rules: Callable[..., bool], derives: bool = False) -> Callable[[Function], Function]:
+    """Ensure these rules of ``marks``, and that damage stays. derives: whether the result has a new cluster."""
+    of_the_result = marks.the_result_shares_the_marks_of_its_source, marks.the_result_is_not_read_from_a_marked_node
     return _all_of(
-        snapshot(marks.marks, name="marks", needs=IDEAL_MARKS, costly=True),
-        ensure(rule, needs=IDEAL_MARKS, costly=True),
-        ensure(marks.a_failed_write_to_a_super_root_flags_its_element, needs=IDEAL_MARKS, costly=True),
+        snapshot(marks.marks, name="marks", needs=MARKS, costly=True),
+        *(ensure(rule, needs=IDEAL_MARKS, costly=True) for rule in rules),
+        *(ensure(rule, needs=MARKS, costly=True) for rule in of_the_result if derives),
+        ensure(marks.a_damaged_element_keeps_its_flag, needs=MARKS, costly=True),
     )
+
+
+def write_mark_contracts(rule: Callable[..., bool]) -> Callable[[Function], Function]:
+    """Ensure a rule for the nodes that a write marks, and the rule for super-roots."""
+    return mark_contracts(rule, marks.a_failed_write_to_a_super_root_flags_its_element)
 
 
 def quorum_contracts(*repairs: str) -> Callable[[Function], Function]:
@@ -145,6 +152,7 @@ def search_contracts(*repairs: str) -> Callable[[Function], Function]:
         snapshot(lambda on, cparent: lookups.deciding_foci(on, cparent), name="focus_slots", needs=IDEAL, costly=True),
         snapshot(lookups.failed_slots, name="failed_slots", needs=IDEAL, costly=True),
         lock_order_contracts(),
+        mark_contracts(marks.no_node_gains_or_loses_a_mark, derives=True),
         ensure(lock_order.no_search_ascends_on_one_node_alone, needs=IDEAL, costly=True),
         ensure(lookups.each_node_searches_the_rest_of_the_range, needs=IDEAL, costly=True),
         ensure(lookups.exactly_the_readable_members_are_asked, needs=IDEAL, costly=True),

@@ -8,6 +8,7 @@ from hammer2_cluster.original import accessors, votes
 from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
+    mark_contracts,
     operation,
     requires_a_focus,
 )
@@ -18,7 +19,7 @@ from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.decision.configuration import ABSENT
 from hammer2_spec.original.effects import data as effects
-from hammer2_spec.original.effects import entry
+from hammer2_spec.original.effects import entry, marks
 from hammer2_spec.vocabulary import ChainFlag, Error
 
 
@@ -96,6 +97,7 @@ def discard_if_invalid(on: Runner, read: Iocb) -> None:
 @require(rules.is_referenced, "a referenced cluster")
 @snapshot(entry.Entry, name="entry", costly=True)
 @snapshot(effects.sources, name="sources", costly=True)
+@mark_contracts(marks.no_node_gains_or_loses_a_mark)
 @ensure(effects.a_load_fails_only_after_reading_every_source, needs=IDEAL, costly=True)
 @ensure(effects.data_that_is_not_in_memory_is_read, needs=IDEAL, costly=True)
 @ensure(effects.data_in_memory_is_delivered_at_once, needs=ALL_REPAIRS, costly=True)

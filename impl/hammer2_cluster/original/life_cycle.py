@@ -2,12 +2,12 @@
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import SEQUENTIAL, operation
+from hammer2_cluster.original.contracts import SEQUENTIAL, mark_contracts, operation
 from hammer2_cluster.original.elements import own_error
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import entry
+from hammer2_spec.original.effects import entry, marks
 from hammer2_spec.original.effects import life_cycle as effects
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag
 
@@ -136,6 +136,7 @@ def wait(on: Runner, cluster: Cluster | None) -> None:
 
 
 @require(lambda ocluster: rules.is_referenced(ocluster), "a referenced cluster")
+@mark_contracts(marks.no_node_gains_or_loses_a_mark, derives=True)
 @ensure(effects.the_copy_is_an_unresolved_cluster_of_the_same_pfs)
 @ensure(effects.the_copy_has_the_same_members, needs=SEQUENTIAL)
 @ensure(effects.the_copy_has_the_same_ddflag, needs=["known_ddflag"])

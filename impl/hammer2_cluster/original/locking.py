@@ -2,7 +2,7 @@
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelAssert, deref, kkassert
-from hammer2_cluster.original.contracts import IDEAL, SEQUENTIAL, operation
+from hammer2_cluster.original.contracts import IDEAL, SEQUENTIAL, mark_contracts, operation
 from hammer2_cluster.original.elements import inode_of, own_error
 from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.original.objects import Chain, Cluster
@@ -11,7 +11,7 @@ from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
-from hammer2_spec.original.effects import life_cycle, lock_order, writing
+from hammer2_spec.original.effects import life_cycle, lock_order, marks, writing
 from hammer2_spec.original.effects import locking as effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.original.semantics import Semantics
@@ -111,6 +111,7 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
 @require(rules.is_a_copy, "a cluster that is not an inode's own")
 @require(rules.is_not_locked, "an unlocked cluster")
 @snapshot(life_cycle.refs, name="refs")
+@mark_contracts(marks.no_node_gains_or_loses_a_mark)
 @ensure(lock_order.the_copies_of_an_element_are_locked_in_slot_order, needs=IDEAL, costly=True)
 @ensure(effects.a_lock_fails_only_if_the_members_cannot_serve, needs=IDEAL, costly=True)
 @ensure(effects.each_member_is_locked_in_the_requested_mode, costly=True)

@@ -8,6 +8,7 @@ from hammer2_cluster.original.contracts import (
     IDEAL,
     SEQUENTIAL,
     lock_order_contracts,
+    mark_contracts,
     operation,
     quorum_contracts,
     search_contracts,
@@ -29,12 +30,13 @@ from hammer2_cluster.original.searches import (
     search_members,
 )
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import lock_order
+from hammer2_spec.original.effects import lock_order, marks
 from hammer2_spec.original.effects import lookups as effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import ClusterFlag, Lookup, Resolve
 
 
+@mark_contracts(marks.no_node_gains_or_loses_a_mark, derives=True)
 @ensure(lock_order.the_copies_of_an_element_are_locked_in_slot_order, needs=IDEAL, costly=True)
 @ensure(effects.the_result_is_that_of_a_lock, needs=IDEAL, costly=True)
 @ensure(effects.each_member_is_loaded_and_locked_in_the_requested_mode, costly=True)
@@ -227,6 +229,7 @@ async def _resolve_or_drop(on: Runner, cparent: Cluster, cluster: Cluster, match
 @require(rules.is_locked, "a locked cluster")
 @snapshot(effects.deciding_foci, name="focus_slots", needs=IDEAL, costly=True)
 @lock_order_contracts()
+@mark_contracts(marks.no_node_gains_or_loses_a_mark, marks.the_synced_flags_of_the_parent_count_the_marks, derives=True)
 @ensure(effects.the_child_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
 @ensure(effects.the_parent_is_the_agreed_directory, needs=IDEAL, costly=True)
 @ensure(effects.the_parent_is_a_new_cluster_of_the_pfs_or_of_super_roots, needs=IDEAL, costly=True)

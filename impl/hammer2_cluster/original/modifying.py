@@ -8,10 +8,10 @@ from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
     IDEAL_MARKS,
-    mark_contracts,
     operation,
     quorum_contracts,
     write_contracts,
+    write_mark_contracts,
 )
 from hammer2_cluster.original.data import wdata
 from hammer2_cluster.original.locking import focus_of
@@ -47,7 +47,7 @@ TABLE = slice(INODE_U, INODE_U + EMBEDDED_BYTES)
 @require(rules.is_locked, "a locked cluster")
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
-@mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
+@write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
 @ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL_MARKS, costly=True)
 @ensure(effects.each_writable_member_has_the_new_size, needs=ALL_REPAIRS, costly=True)
@@ -100,7 +100,7 @@ async def resize(
 @snapshot(quorum_rules.rejected_members, name="rejected")
 @snapshot(effects.inode_flags, name="inode_flags")
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
-@mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
+@write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
 @ensure(writing.the_cluster_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
 @ensure(effects.there_is_a_result_exactly_if_the_cluster_is_modified, needs=IDEAL, costly=True)
@@ -140,7 +140,7 @@ async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags
 
 @require(rules.is_locked, "a locked cluster")
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
-@mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
+@write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_is_modified, needs=ALL_REPAIRS, costly=True)
 @ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
@@ -182,7 +182,7 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
 @require(rules.the_focus_can_be_written, "a cluster whose focus is modified, loaded and free of errors")
 @snapshot(effects.blocks, name="blocks", needs=ALL_REPAIRS, costly=True)
 @snapshot(effects.editable_members, name="able", needs=IDEAL, costly=True)
-@mark_contracts(marks.exactly_the_nodes_that_lack_the_edit_are_marked)
+@write_mark_contracts(marks.exactly_the_nodes_that_lack_the_edit_are_marked)
 @ensure(marks.a_super_root_without_data_for_the_edit_is_flagged, needs=IDEAL_MARKS, costly=True)
 @ensure(writing.a_write_fails_exactly_if_it_loses_its_access, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_has_the_edit_but_its_own_block_table_and_identity, needs=ALL_REPAIRS, costly=True)

@@ -8,9 +8,9 @@ from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
-    IDEAL_MARKS,
     SEQUENTIAL,
     lock_order_contracts,
+    mark_contracts,
     operation,
     within_a_step,
 )
@@ -62,7 +62,7 @@ class Ids(NamedTuple):
 @capture(effects.writable_roots, name="able", needs=IDEAL, costly=True)
 @capture(lambda on, ocluster: deciding_foci(on, ocluster), name="focus_slots", needs=IDEAL, costly=True)
 @lock_order_contracts()
-@ensure(marks.a_super_root_that_an_undo_damages_is_flagged, needs=IDEAL_MARKS, costly=True)
+@mark_contracts(marks.no_node_gains_or_loses_a_mark, marks.a_super_root_that_an_undo_damages_is_flagged)
 @ensure(effects.the_source_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
 @ensure(effects.each_new_inode_is_unlocked, needs=IDEAL, costly=True)
 @ensure(effects.each_snapshot_is_modified_and_keeps_its_other_flags, needs=IDEAL, costly=True)

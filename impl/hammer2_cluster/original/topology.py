@@ -9,9 +9,9 @@ from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
     MARKS,
-    mark_contracts,
     operation,
     write_contracts,
+    write_mark_contracts,
 )
 from hammer2_cluster.original.locking import resolve, unlock
 from hammer2_cluster.original.marks import Effect, Progress, note_damage
@@ -55,7 +55,7 @@ def _cluster_to_create(
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @snapshot(quorum_rules.rejected_children, name="rejected")
 @snapshot(effects.writable_parents, name="able", needs=IDEAL, costly=True)
-@mark_contracts(marks.exactly_the_nodes_that_differ_after_a_creation_are_marked)
+@write_mark_contracts(marks.exactly_the_nodes_that_differ_after_a_creation_are_marked)
 @ensure(effects.the_element_is_resolved_and_follows_the_focus_of_the_parent, needs=IDEAL, costly=True)
 @ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_is_under_the_parent_at_the_key, needs=ALL_REPAIRS, costly=True)
@@ -137,7 +137,7 @@ async def create(
 @require(rules.is_locked, "a locked cluster")
 @snapshot(effects.keys, name="keys", needs=ALL_REPAIRS, costly=True)
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
-@mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
+@write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_is_under_the_parent_at_the_new_key, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.a_member_that_fails_leaves_the_parent_too, needs=IDEAL, costly=True)
@@ -186,7 +186,7 @@ async def rename(
 
 @require(rules.is_locked, "a locked cluster")
 @snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
-@mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
+@write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
 @ensure(effects.each_writable_member_is_deleted, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.only_writable_children_of_the_parent_are_deleted, needs=IDEAL, costly=True)

@@ -66,6 +66,7 @@ def test_a_part_of_the_checks_calls_every_function():
             "a trusted and intact member is chosen",
         ),
         ("PfsType.SOFT_SLAVE", "PfsType.SOFT_MASTER", "the view is one member that is only read"),
+        ("deref(cluster.pmp).behind", "set(cluster.pmp.behind)", "the result shares the marks of its source"),
         ("prefer not in late_ones()", "True", "A slow node gives no worse a view"),
     ],
 )
