@@ -83,7 +83,7 @@ def test_the_audit_notices_a_winner_with_promises_that_it_never_got():
     everybody = Edit(
         f"{PageRun.__module__}:PageRun._win",
         "frozenset(n for candidate in counted for n in candidate.votes)",
-        "frozenset(range(len(self.state.masters)))",,
+        "frozenset(range(len(self.state.masters)))",
     )
     with injected(everybody), pytest.raises(AssertionError, match="is refused"):
         audit(random_run(Random(1)))
