@@ -53,7 +53,7 @@ RESOLVED: Final = (
 )
 """These load only aliases, the named command, the code under test and the example, which are all followed anyway."""
 FACADE = "hammer2_cluster"
-API = ("hammer2_cluster.store.api.", "hammer2_cluster.reference")
+API = ("hammer2_cluster.store.api.", "hammer2_cluster.replication.errors", "hammer2_cluster.reference")
 """The package loads its API on first use, so only modules that import names from the package depend on the API."""
 INCLUDE: Final = re.compile(r'#\s*include\s*["<](?:[^">]*/)?([^">]+)')
 TIMESTAMP_NANOSECONDS = 2 * 10**9
