@@ -24,7 +24,7 @@ describes them. Lines refer to [the original](../explanation/trusted-base.md#the
 
 The step `operations` of `verify` checks all these contracts on small clusters. CrossHair also confirms the marked ones
 on every path, [within its bounds](#the-bounds-of-crosshair), but no [costly](reference-cluster.md#contracts) one.
-A contract with † applies only under the sequential runner, and so not in the reference cluster or the store.
+A contract with † applies only under the sequential runner or `repaired-3`: not in the reference cluster or the store.
 *Conservation* stands for three contracts: {conservation}.
 `make pages` writes this page.
 

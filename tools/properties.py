@@ -87,7 +87,7 @@ def page() -> str:
 
 
 def contracts_at_run_time() -> str:
-    """Say how many contracts of the operations the reference cluster checks: all that need no sequential runner."""
+    """Say how many contracts of the operations the reference cluster checks: those without a dagger."""
     mark = "†"
     contracts = [
         description

@@ -179,14 +179,14 @@ def _all_of(*decorators: Callable[[Any], Any]) -> Callable[[Function], Function]
 def descriptions(function: Callable[..., Any], kind: Kind, *, costly: bool = False, mark: str = "") -> list[str]:
     """Return the descriptions of a function's cheap or costly contracts of one kind, in the order of the source.
 
-    mark: follows each contract that applies only under the sequential runner.
+    mark: follows each contract that applies only under the sequential runner, or only with marks.
     """
     if kind is Kind.PRECONDITION:
         declared = [contract for group in getattr(function, "__preconditions__", ()) for contract in group]
     else:
         declared = getattr(function, "__postconditions__", [])
     return [
-        each.description + (mark if needs_of(each.condition).issuperset(SEQUENTIAL) else "")
+        each.description + (mark if needs_of(each.condition) & {*SEQUENTIAL, "marked_nodes"} else "")
         for each in reversed(declared)
         if (COSTLY in needs_of(each.condition)) == costly
     ]
