@@ -33,6 +33,9 @@ NAME: Final = "plain-port"
 SEARCHES: Final = {"test_machine", "test_search", "test_threads"}
 PYTEST: Final = ("-B", "-m", "pytest", "--exitfirst", "--quiet", "-rN", "-p", "no:cacheprovider")
 ONLY_OUR_SETTINGS: Final = {"PYTEST_ADDOPTS": "", "PYTEST_PLUGINS": "", "PYTHONOPTIMIZE": ""}
+DEFAULT_CASES: Final = Plan(REPAIRED_3)
+FEW_CASES: Final = DEFAULT_CASES._replace(lives=20)
+"""The random examples take most of the time."""
 
 
 def prove(folder: Path, slots: int) -> str:
@@ -76,12 +79,13 @@ def run_tests(folder: Path, *options: str) -> str:
     return ""
 
 
-def compare(folder: Path) -> str:
-    """Run the default cases of `conform`. Raises NotPassed."""
+def compare(folder: Path, plan: Plan = FEW_CASES) -> str:
+    """Run `conform`. Raises NotPassed."""
     port = str(folder / "port.py")
-    reproduction = pasted("conform", "--semantics", "repaired-3", "--", python(), from_here(port))
+    sizes = "--examples", str(plan.examples)
+    reproduction = pasted("conform", "--semantics", "repaired-3", *sizes, "--", python(), from_here(port))
     try:
-        report = run_conformance([sys.executable, "-B", port], Plan(REPAIRED_3))
+        report = run_conformance([sys.executable, "-B", port], plan)
     except (ProtocolError, ValueError) as error:
         raise _failure([], f"{port} cannot be tested: {error}", reproduction, ExitStatus.BAD_INPUT) from None
     if report.status is not ExitStatus.AGREE:
@@ -98,13 +102,13 @@ def _failure(lines: list[str], summary: str, reproduction: str, status: ExitStat
 @click.command(help=__doc__)
 @click.argument("folder", type=click.Path(exists=True, file_okay=False, path_type=Path))
 @click.option("--quick", is_flag=True, help=f"Prove only {FEW_SLOTS} slots, and leave out the comparison.")
-@click.option("--deep", is_flag=True, help="Add the long searches of threads.")
+@click.option("--deep", is_flag=True, help="Add the long searches of threads, and all random examples of conform.")
 def main(folder: Path, quick: bool, deep: bool) -> None:
     """Exit with status 1 if a theorem or a test fails, 2 if the folder is unfit, and 3 if z3 gives up."""
     pieces: list[Callable[[], str]] = [partial(prove, folder, FEW_SLOTS), partial(run_tests, folder)]
     sampled = len(pieces)
     if not quick:
-        pieces += [partial(prove, folder, MAXCLUSTER), partial(compare, folder)]
+        pieces += [partial(prove, folder, MAXCLUSTER), partial(compare, folder, DEFAULT_CASES if deep else FEW_CASES)]
     if deep:
         pieces.append(partial(run_tests, folder, "-m", "deep"))
     try:

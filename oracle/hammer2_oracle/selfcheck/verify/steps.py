@@ -53,7 +53,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "plain-port",
         PLAIN_PORT,
-        110,
+        90,
         Kind.PROVED,
         "The plain port's votes and marks keep their contracts, for up to 8 nodes; its operations are only tested",
         subject=Subject.ORIGINAL,
@@ -220,7 +220,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "operations",
         _module("original.operations", "1", "8", "--quick"),
-        65,
+        75,
         about="The repaired operations keep their contracts on small clusters; faults are injected in only 1 of 8 "
         "cases",
         quick=True,
@@ -372,7 +372,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         "lock also on 3"
     ),
     _extended("interleavings", 450, _module("original.interleavings", "--on", "model", "--deep")),
-    _extended("real-cluster", 1170, _module("original.interleavings", "--on", "cluster", "--deep")),
+    _extended("real-cluster", 1650, _module("original.interleavings", "--on", "cluster", "--deep")),
     _larger("collect-interleavings", 360, _module("upstream.vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 130, _module("upstream.sync", "explore", "--deep")),
     Step(
@@ -386,10 +386,10 @@ DEEP_STEPS: tuple[Step, ...] = (
     _larger("every-small-configuration", 570, _module("original.decision.enumeration", "--deep"))._replace(
         about="resolve agrees with a naive version, for up to 4 nodes"
     ),
-    _larger("operations", 1200, _module("original.operations"))._replace(
+    _larger("operations", 1370, _module("original.operations"))._replace(
         kind=Kind.EXPLORED, about="Repaired operations keep their contracts under any one fault"
     ),
-    _larger("late-nodes", 1270, _module("original.operations.lateness", "--deep")),
+    _larger("late-nodes", 1320, _module("original.operations.lateness", "--deep")),
     Step(
         "original-advice",
         _module("original.operations.advice", "--slots", "6"),

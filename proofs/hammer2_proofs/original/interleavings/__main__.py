@@ -63,7 +63,7 @@ STANDARD: Final[Sequence[Part]] = (
     *(Explore(repairs.SMALL_WORLDS[name]) for name in ("soft members", "miscounted masters", "all routes")),
     Explore(World("MMMM", writes=1, faults=2)),
     Replay(BASIC, depth=2),
-    Explore(World("SMMM", writes=2, faults=2)),
+    Explore(World("SMMM", clients=1, writes=2, faults=2)),
     Explore(World("MMS", clients=1, writes=3, faults=1, merges=True)),
     Explore(World("MMMS", clients=1, writes=2, faults=1, merges=True)),
     Explore(World("MMM")),
@@ -103,6 +103,7 @@ DEEP: Final[Sequence[Part]] = (
     *(AllRules(shape, depth=2 if bounds.slaves else 1) for shape, bounds in SMALLEST.items()),
     Retries(every=1),
     Trees.OTHER_SINGLE,
+    Explore(World("SMMM", writes=2, faults=2)),
 )
 
 

@@ -143,8 +143,8 @@ class Retries(NamedTuple):
 class Trees(Enum):
     """Changes of small trees on the reference cluster, which one node misses or alone has."""
 
-    SINGLE = "every single change is missed, and one of each kind is lost"
-    OTHER_SINGLE = "the other single changes are lost"
+    SINGLE = "single changes of every kind"
+    OTHER_SINGLE = "the other single changes"
     PAIRS = f"a sample of pairs of changes, seed {DEFAULT_SEED}"
 
     def runs(self) -> Runs:
@@ -162,7 +162,7 @@ class Interface(Enum):
     """Runs that are derived from the interface of the reference cluster, and require its documented results."""
 
     OUTCOMES = "the documented outcomes"
-    OTHER_OUTCOMES = "the documented outcomes, with the opposite choice of links"
+    OTHER_OUTCOMES = "the documented outcomes, in further forms"
     LOSSES = f"each kind of lock loses each node, seed {DEFAULT_SEED}"
     ALL_LOSSES = "each kind of lock loses each node at every moment"
     CHANGES = f"two related changes of a tree, seed {DEFAULT_SEED}"

@@ -62,3 +62,9 @@ def test_the_comparison_fails_on_a_wrong_operation_that_no_other_piece_runs(tmp_
     folder = copy_of_the_port(tmp_path, Edit("accessors:sound_members", "error_of(cluster, slot)", "chain.error"))
     failure = failure_of(plain_port.compare, folder)
     assert (failure.status, bool(first_refutation(str(failure)))) == (ExitStatus.DIFFER, True)
+
+
+@pytest.mark.slow
+def test_the_port_agrees_in_all_default_cases(tmp_path, capsys):
+    plain_port.compare(copy_of_the_port(tmp_path), plain_port.DEFAULT_CASES)
+    assert "33 of 33 operations" in capsys.readouterr().out

@@ -13,7 +13,6 @@ from hammer2_oracle.selfcheck.verify.step import Result
 from hammer2_oracle.selfcheck.verify.steps import level
 from hammer2_oracle.selfcheck.verify.subjects import SUBJECTS, steps_for
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_proofs.original.contracts.check import selection
 
 FULL = level(deep=False, nightly=False)
 
@@ -43,9 +42,8 @@ def test_every_step_but_the_second_opinions_has_a_subject():
 
 
 def test_every_contract_has_a_subject():
-    assert {name.partition(".")[0] for name in tomllib.loads(ledger.CONTRACTS.read_text())} == set(
-        selection([*SUBJECTS])
-    )
+    layers = {name.partition(".")[0] for name in tomllib.loads(ledger.CONTRACTS.read_text())}
+    assert layers == {*SUBJECTS, "replication", "storage"}  # the store's share selects these two as well
 
 
 def test_original_has_each_kind_of_check_and_needs_no_optional_package():

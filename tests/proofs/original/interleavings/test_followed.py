@@ -6,17 +6,20 @@ import pytest
 
 from hammer2_cluster.reference import ReferenceCluster
 from hammer2_cluster.reference import operations as op
-from hammer2_cluster.reference.inspection import NO_DEADLOCK, StrictCluster, engine_of
+from hammer2_cluster.reference.contents import elements_in
+from hammer2_cluster.reference.inspection import NO_DEADLOCK, StrictCluster, disks_of, engine_of
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import __main__ as command
 from hammer2_proofs.original.interleavings import fixed_point, parts
 from hammer2_proofs.original.interleavings.cluster.absences import THREE_MASTERS, Coverage, absences_of
 from hammer2_proofs.original.interleavings.cluster.classes import moves, tour
-from hammer2_proofs.original.interleavings.cluster.followed import FOLLOWS
+from hammer2_proofs.original.interleavings.cluster.followed import FOLLOWS, FollowedCluster, as_on_all_nodes
+from hammer2_proofs.original.interleavings.cluster.interface.elements import super_root
 from hammer2_proofs.original.interleavings.cluster.retries import RESUMES
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_spec.original.effects.modifying import PFS_FSID
 from tests.support.trace_kit import audit
 
 REPLICATION = "hammer2_cluster.replication"
@@ -56,10 +59,7 @@ def first_report(kind):
 )
 def test_a_refusal_names_the_rule_the_step_and_the_node(bug, refusal):
     with injected(bug):
-        try:
-            report = first_report(parts.Restarts)
-        except AssertionError as error:  # already in the session that a new cluster opens
-            report = str(error)
+        report = first_report(parts.Restarts)
     assert f"{FOLLOWS} is violated: {refusal}" in report
 
 
@@ -70,6 +70,27 @@ def test_the_accepted_traces_of_the_real_cluster_are_runs_of_the_protocols_own_a
         assert isinstance(machine.replay(absence.steps()), list)
         assert machine.cluster.follower.run.state.known
         audit(machine.cluster.follower.run)
+
+
+def test_only_the_fields_of_one_node_may_differ_in_a_snapshot_of_the_super_root():
+    def with_another_byte(element, offset):
+        content = bytearray(element.content)
+        content[offset] ^= 1
+        return element._replace(content=bytes(content))
+
+    with FollowedCluster(2) as cluster:
+        with cluster.lock_directory() as directory:
+            directory.call(op.snapshot, super_root(directory), "all")
+        cluster.require_the_protocol()
+        first, second = (elements_in(disk.durable)[op.dirhash(b"all")] for disk in disks_of(cluster))
+    assert first != second
+    [root] = first.below
+    others = [
+        with_another_byte(first, PFS_FSID.start),
+        first._replace(below=(with_another_byte(root, PFS_FSID.start - 1),)),
+        first._replace(below=(root._replace(below=()),)),
+    ]
+    assert as_on_all_nodes(first) not in map(as_on_all_nodes, others)
 
 
 def pattern(disks):

@@ -10,7 +10,12 @@ from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
 from hammer2_proofs.original.interleavings import __main__ as command
 from hammer2_proofs.original.interleavings.cluster.trees.choices import LABELS
 from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
-from hammer2_proofs.original.interleavings.cluster.trees.search import Case, sampled_pairs, single_changes
+from hammer2_proofs.original.interleavings.cluster.trees.search import (
+    Case,
+    sampled_pairs,
+    single_changes,
+    split_single_changes,
+)
 from tests.support.bug_kit import BUGS, with_each_of_its_bugs
 
 A, B = 1 << 32, 2 << 32
@@ -40,6 +45,8 @@ def test_every_verb_is_applied_in_the_live_tree_and_in_snapshots_on_both_sides()
         verbs = {root: {change.verb for change in changes if change.path[0] == root} for root in (LOW, ROOT, HIGH)}
         assert verbs == {LOW: VERBS, ROOT: VERBS, HIGH: VERBS - {"retype"}}
     assert len(cases) == 1214
+    standard, others = split_single_changes()
+    assert sorted(map(repr, standard + others)) == sorted(map(repr, cases))
 
 
 @pytest.mark.long
@@ -47,7 +54,7 @@ def test_every_verb_is_applied_in_the_live_tree_and_in_snapshots_on_both_sides()
 def test_a_change_of_a_small_tree_shows_a_bug(bug):
     start, *changes = CASES[bug.name]
     case = Case(start, missed=[changes])
-    assert len(changes) == 2 or case in single_changes()
+    assert len(changes) == 2 or case in split_single_changes()[0]
     case.run()
     with bug.injected(with_contracts=True), pytest.raises(AssertionError, match=bug.shows):
         exec(case.failure().program, {})  # noqa: S102 - our own output

@@ -11,7 +11,7 @@ from functools import lru_cache, partial
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.reference.contents import elements_in
+from hammer2_cluster.reference.contents import Element, elements_in
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.reference.inspection import StrictCluster
 from hammer2_cluster.reference.stepping import SteppedEngine
@@ -26,8 +26,9 @@ from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.replication.survival.notation import shown
 from hammer2_proofs.replication.traces import Committed, Flushed, PageRun, Promised, Read, tid_of
 from hammer2_proofs.support.promises import Violation, require
+from hammer2_spec.original.effects.modifying import PFS_FSID, PFS_TYPE
 from hammer2_spec.replication.survival import Epoch, Tid
-from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vocabulary import MAXCLUSTER, BrefFlag
 
 FOLLOWS: Final = "every_step_follows_the_proved_protocol"
 
@@ -48,7 +49,17 @@ def stored_in(image: Image) -> Stored:
     live = roots.pop(dirhash(LABEL))
     tid = tid_of(live.tid)
     promised = max(promised_in(Disk(image).block_at(PROMISE_OFFSET, MIN_BLOCK_BYTES)), tid.epoch)
-    return Stored(Epoch(promised), tid, (live._replace(tid=0), *sorted(roots.items())))
+    return Stored(Epoch(promised), tid, (live._replace(tid=0), *(as_on_all_nodes(roots[key]) for key in sorted(roots))))
+
+
+def as_on_all_nodes(snapshot: Element) -> Element:
+    """A snapshot of the super-root has a copy of the live root, with the id and the type of one node."""
+    if not (snapshot.flags & BrefFlag.PFSROOT and snapshot.content and snapshot.below is not None):
+        return snapshot
+    content = bytearray(snapshot.content)
+    for field in (PFS_TYPE, PFS_FSID) if snapshot.key == dirhash(LABEL) else ():
+        content[field] = bytes(len(content[field]))
+    return snapshot._replace(content=bytes(content), below=tuple(map(as_on_all_nodes, snapshot.below)))
 
 
 class _Event(NamedTuple):
@@ -65,6 +76,8 @@ class Follower:
         """Start with masters that all hold one version."""
         first = stored_in(masters[0].durable)
         self.run: Final = PageRun(len(masters), Flushed(0, first.tid, first.tid, frozenset()), first.promised)
+        self.refusal = ""
+        """The first event that is no sequence of the protocol's steps, and the reason. Later ones are not checked."""
         self._masters: Final = masters
         self._seen: Final[dict[int, Image]] = {}
         self._unchecked: Final = deque[_Event]()
@@ -114,17 +127,15 @@ class Follower:
         return [master for master, disk in enumerate(self._masters) if disk.has_power and nodes[master].connected]
 
     def _check_step(self, control: Control) -> None:
-        """Raise AssertionError unless the events are a sequence of the protocol's steps, which may be empty."""
         self._note_disks(control)
         for master in self._connected(control):
             self._note(f"the engine's record of master {master}", self._check_record, control, master)
-        while self._unchecked:
+        while self._unchecked and not self.refusal:
             event = self._unchecked.popleft()
             try:
                 event.check()
             except Violation as refusal:
-                self._unchecked.clear()
-                raise violation(FOLLOWS, f"at {event.name}: {str(refusal).splitlines()[0]}") from None
+                self.refusal = f"at {event.name}: {str(refusal).splitlines()[0]}"
 
     def _check_promise(self, master: int, image: Image) -> None:
         self.run.follow(Promised(master, stored_in(image).promised))
@@ -150,9 +161,14 @@ class Follower:
 
 
 class FollowedCluster(StrictCluster):
-    """A step raises AssertionError if the protocol does not allow it."""
+    """Its user asks for the verdict after its own checks, whose reports are closer to the client's view."""
 
     follower: Follower | None = None
+
+    def require_the_protocol(self) -> None:
+        """Raise AssertionError unless the protocol allows all steps so far."""
+        if refusal := deref(self.follower).refusal:
+            raise violation(FOLLOWS, refusal)
 
     def _start_engine(self, clients: int) -> None:
         super()._start_engine(clients)

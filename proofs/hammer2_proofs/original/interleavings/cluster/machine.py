@@ -73,6 +73,8 @@ class InterleavingMachine(ReleasedMachine):
         super()._check_situation(now)
         for invariant in invariants.OF_SESSIONS:
             invariants.require(invariant, now)
+        if now is self._now:
+            self.cluster.require_the_protocol()
 
     def _restarted(self) -> "InterleavingMachine":
         machine = InterleavingMachine(self.semantics)

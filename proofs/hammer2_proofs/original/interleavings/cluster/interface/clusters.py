@@ -12,6 +12,7 @@ from hammer2_cluster.reference.inspection import ClusterOnImages, disks_of, misc
 from hammer2_cluster.replication.outbox.marks import Conflict
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, TABLE_AT, InodeData
+from hammer2_proofs.original.interleavings.cluster.followed import FollowedCluster
 from hammer2_proofs.original.interleavings.cluster.interface.elements import ELEMENTS, file_in, writable
 from hammer2_proofs.original.interleavings.cluster.interface.forms import Form
 from hammer2_proofs.original.interleavings.cluster.interface.images import LABELS, NAMES, images_of
@@ -21,11 +22,11 @@ from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_spec.vocabulary import OpFlag
 
 
-class ClusterInForm(ClusterOnImages):
+class ClusterInForm(ClusterOnImages, FollowedCluster):
     """Its nodes start in sync, with the entries on their disks and not in their memory.
 
     ``entries`` and ``snapshots`` leave out what the form has added. The end of its ``with`` block requires that the
-    form's snapshots are unchanged.
+    form's snapshots are unchanged, and that the protocol allows all steps.
     """
 
     def __init__(
@@ -58,6 +59,7 @@ class ClusterInForm(ClusterOnImages):
         try:
             if error_type is None:
                 self._check_the_end()
+                self.require_the_protocol()
         finally:
             self.close()
 

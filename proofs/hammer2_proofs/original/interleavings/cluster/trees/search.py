@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from itertools import count
+from math import ceil
 from random import Random
 from typing import Final, NamedTuple
 
@@ -34,6 +35,7 @@ ABSENT: Final = 0
 OTHERS: Final = (1, 2)
 MASTERS: Final = (ABSENT, *OTHERS)
 SERIALS_OF_A_START: Final = 100
+MISSED_OF_A_KIND: Final = 8
 
 Commit = Sequence[Change]
 
@@ -199,17 +201,18 @@ def single_changes() -> Iterator[Case]:
 def split_single_changes() -> tuple[list[Case], list[Case]]:
     """Return the single changes of the standard run, and the others.
 
-    The standard run misses every change, but loses only the first of each verb in each tree.
+    A *kind* is a verb in one tree or snapshot of one start. The standard run misses some changes of each kind, which
+    are evenly spaced, and loses one.
     """
-    standard, others = [], []
-    lost: set[tuple[str, str, int]] = set()
+    alike: dict[object, list[Case]] = {}
     for case in single_changes():
-        kinds = {(case.start, change.verb, change.path[0]) for commit in case.lost for change in commit}
-        if kinds & lost:
-            others.append(case)
-        else:
-            standard.append(case)
-        lost |= kinds
+        [[change]] = case.missed or case.lost
+        alike.setdefault((case.start, change.verb, change.path[0], bool(case.lost)), []).append(case)
+    standard, others = [], []
+    for cases in alike.values():
+        spacing = ceil(len(cases) / (1 if cases[0].lost else MISSED_OF_A_KIND))
+        standard += cases[::spacing]
+        others += [case for position, case in enumerate(cases) if position % spacing]
     return standard, others
 
 
