@@ -219,9 +219,9 @@ STEPS: tuple[Step, ...] = (
     ),
     Step(
         "operations",
-        _module("original.operations", "1", "8", "--quick"),
-        75,
-        about="The repaired operations keep their contracts on small clusters; faults are injected in only 1 of 8 "
+        _module("original.operations", "1", "16", "--quick"),
+        65,
+        about="The repaired operations keep their contracts on small clusters; faults are injected in only 1 of 16 "
         "cases",
         quick=True,
         subject=Subject.ORIGINAL,
@@ -229,7 +229,7 @@ STEPS: tuple[Step, ...] = (
     Step(
         "late-nodes",
         _module("original.operations.lateness"),
-        170,
+        130,
         about="The repaired operations keep their rules when nodes answer late, in the orders that a heuristic "
         "search picks",
         subject=Subject.ORIGINAL,

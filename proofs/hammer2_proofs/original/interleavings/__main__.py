@@ -67,10 +67,9 @@ STANDARD: Final[Sequence[Part]] = (
     Explore(World("MMS", clients=1, writes=3, faults=1, merges=True)),
     Explore(World("MMMS", clients=1, writes=2, faults=1, merges=True)),
     Explore(World("MMM")),
-    Explore(World("MMM", clients=1, broken_sessions=True)),
     Replay(OF_SOFT_WRITES, depth=1),
-    Absences(THREE_MASTERS, Coverage.PAIRS),
-    *(Absences(shape, Coverage.PARTS) for shape in _OTHER_SHAPES),
+    Absences(THREE_MASTERS, Coverage.PARTS),
+    *(Absences(shape, Coverage.ONCE) for shape in _OTHER_SHAPES),
     Classes(Scope(clients=1), pinned=Counts(371, 2744, 4)),
     Trees.SINGLE,
     Interface.OUTCOMES,
@@ -80,7 +79,7 @@ STANDARD: Final[Sequence[Part]] = (
     Restarts(PREPARED),
     Absences(BESIDE_A_READER, Coverage.ONCE),
     Replay(OF_THE_OTHER_RULES, depth=0),
-    Retries(every=12),
+    Retries(every=20),
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),

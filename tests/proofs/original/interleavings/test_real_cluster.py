@@ -16,7 +16,7 @@ from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
 from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts, search_classes
 from hammer2_proofs.original.interleavings.cluster.prepared import BASIC
 from hammer2_proofs.support.options import DEFAULT_SEED
-from tests.support.bug_kit import with_each_of_its_bugs
+from tests.support.bug_kit import BUGS, with_each_of_its_bugs
 
 SEED = 1
 SHAPE = SHAPES[THREE_MASTERS]
@@ -28,13 +28,13 @@ def two_masters(monkeypatch):
     monkeypatch.setattr(moves, "MASTERS", 2)
 
 
-def test_the_standard_absences_have_every_pair_of_parts_and_every_part_for_each_shape():
+def test_the_absences_have_every_pair_of_parts_or_every_part():
     pairs = list(absences_of(THREE_MASTERS, Coverage.PAIRS))
     for one, other in combinations(range(len(TABLES)), 2):
         found = {(absence[1 + one], absence[1 + other]) for absence in pairs}
         assert len(found) == len(TABLES[one]) * len(TABLES[other])
     for shape in (*SHAPES, *absences.WITH_A_READER):
-        _, *parts = zip(*absences_of(shape, Coverage.PARTS if shape in SHAPES else Coverage.ONCE), strict=True)
+        _, *parts = zip(*absences_of(shape, Coverage.PARTS if shape == THREE_MASTERS else Coverage.ONCE), strict=True)
         assert [*map(set, parts)] == [*map(set, TABLES)]
 
 
@@ -83,6 +83,16 @@ def test_an_absence_shows_a_bug(bug):
         with pytest.raises(AssertionError, match=bug.shows):
             exec(failure.program, {})  # noqa: S102 - our own output
     assert failure.report("here").startswith(f"Broken rule: {bug.shows}")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    "name", [name for name, bug in BUGS.items() if bug.check == test_an_absence_shows_a_bug.__name__]
+)
+def test_the_absences_of_the_standard_run_find_the_bug(name):
+    standard = [part for part in command.STANDARD if isinstance(part, parts.Absences)]
+    with BUGS[name].injected(with_contracts=True):
+        assert any(run() for part in standard for run in part.runs().runs)
 
 
 @pytest.mark.slow

@@ -56,7 +56,7 @@ def test_the_standard_step_finds_a_bug_that_repaired_3_hides(
     monkeypatch.setattr(run_all.sequences, "QUICK", ())
     with injected(Edit("hammer2_cluster.original.data:members_to_load", "chain.flags & ChainFlag.MODIFIED", "False")):
         assert not [*search(cases(run_all.PROGRAMS, WORLDS), REPAIRED_3, 0, Coverage())]
-        assert run_all.main(1, 8, quick=True) == 1
+        assert run_all.main(1, 16, quick=True) == 1
     assert "the data comes from a trusted member with the last write" in capsys.readouterr().out
 
 
