@@ -10,7 +10,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from hammer2_cluster._aliases import MOVED, RENAMED, SPLIT
-from hammer2_spec._compat import install_aliases
+from hammer2_spec._compat import former_parent, install_aliases
 
 install_aliases(__name__, MOVED, RENAMED, SPLIT)
 
@@ -60,7 +60,7 @@ else:
 
     def __getattr__(name: str) -> object:
         if name not in __all__:
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+            return former_parent(__name__, name)
         if name == "ReferenceCluster":
             return import_module(f"{__name__}.reference").ReferenceCluster
         if name in ("Conflict", "SoftMember"):

@@ -7,6 +7,7 @@ With two copies, their classes would differ, and ``isinstance`` and ``except`` w
 
 import sys
 from collections.abc import Mapping, Sequence
+from functools import partial
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from importlib.util import find_spec
@@ -105,6 +106,13 @@ class _AliasImporter:
         return code
 
 
+def former_parent(package: str, name: str) -> ModuleType:
+    """Return a subpackage that other imports used to load, for the modules that have left it. Raises AttributeError."""
+    if f"{package}.{name}" not in _LEFT_PACKAGES:
+        raise AttributeError(f"module {package!r} has no attribute {name!r}")
+    return import_module(f"{package}.{name}")
+
+
 def install_aliases(
     package: str,
     moved: Mapping[str, str],
@@ -118,6 +126,7 @@ def install_aliases(
     if not ALIASES:
         # First, or the path finder would load a second copy of each module of a moved package.
         sys.meta_path.insert(0, _AliasImporter())
+    vars(sys.modules[package]).setdefault("__getattr__", partial(former_parent, package))
     for old, new in moved.items():
         ALIASES[f"{package}.{old}"] = new if new.startswith("hammer2_") else f"{package}.{new}"
         _LEFT_PACKAGES.add(f"{package}.{old}".rpartition(".")[0])

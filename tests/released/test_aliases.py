@@ -33,11 +33,14 @@ print(sys.modules["hammer2_cluster.decision.resolve"].__name__, hammer2_cluster.
     assert printed.split() == ["hammer2_cluster.original.resolve", "hammer2_cluster.replication.engine"]
 
 
+@pytest.mark.slow
 def test_a_module_that_has_left_its_package_is_still_an_attribute_of_it():
-    program = "import hammer2_cluster.store.service; print(hammer2_cluster.store.device.faults.__name__)"
-    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == [
-        "hammer2_cluster.storage.device.faults"
-    ]
+    program = """
+import hammer2_cluster.reference, hammer2_spec
+print(hammer2_cluster.store.device.faults.__name__, hammer2_spec.store.protocol.state.__name__)
+"""
+    printed = subprocess.check_output([sys.executable, "-c", program], text=True)
+    assert printed.split() == ["hammer2_cluster.storage.device.faults", "hammer2_spec.replication.protocol.state"]
 
 
 def test_an_old_pickle_loads():

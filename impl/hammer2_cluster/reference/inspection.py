@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from hammer2_cluster.reference.cluster import ReferenceCluster
 from hammer2_cluster.reference.contents import elements_in, miscounts_in
+from hammer2_cluster.reference.deadlocks import waits_and_locks
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.reference.stepping import CALLER, SteppedEngine
-from hammer2_cluster.runners.inline import Inline
 
 NO_DEADLOCK: Final = "no step ends in a deadlock"
 
@@ -22,7 +22,7 @@ class StrictCluster(ReferenceCluster):
     def _start_engine(self, clients: int) -> None:
         super()._start_engine(clients)
         self._engine.checks.append(partial(_require_no_difference, self._engine.differences))
-        self._engine.checks.append(partial(_require_no_deadlock, self._engine.deadlocks, self._engine.runner))
+        self._engine.checks.append(partial(_require_no_deadlock, self._engine))
 
 
 def _require_no_difference(differences: list[str]) -> None:
@@ -32,15 +32,17 @@ def _require_no_difference(differences: list[str]) -> None:
         raise AssertionError(first)
 
 
-def _require_no_deadlock(deadlocks: list[str], runner: Inline) -> None:
+def _require_no_deadlock(engine: SteppedEngine) -> None:
     """A wait at a node that no unlock can end is a deadlock too, even if no remount has ended it."""
-    may_unlock = any(wait is not None and wait.why == CALLER for wait in runner.waits_of_clients())
-    if not may_unlock and any(node.waiting_clients() for node in runner.nodes):
-        deadlocks.append(runner.describe_waits())
-    if deadlocks:
-        error = AssertionError("\n".join([f"{NO_DEADLOCK}:", *deadlocks[0].split("; ")]))
+    lines = engine.deadlocks[:1]
+    engine.deadlocks.clear()
+    if not any(wait is not None and wait.why == CALLER for wait in engine.runner.waits_of_clients()):
+        for node in engine.runner.nodes:
+            if node.waiting_clients():
+                lines += waits_and_locks(node, engine.failures.root(node.number))
+    if lines:
+        error = AssertionError("\n".join([f"{NO_DEADLOCK}:", *lines]))
         vars(error)["rule"] = NO_DEADLOCK  # it identifies the failure while a run is shortened
-        deadlocks.clear()
         raise error
 
 

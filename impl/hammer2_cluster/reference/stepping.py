@@ -19,6 +19,7 @@ from hammer2_cluster.core.retry import FAIL, Cancelled
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Cluster
+from hammer2_cluster.reference.deadlocks import waits_and_locks
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.filesystem import ListedFilesystem
 from hammer2_cluster.reference.journal import ContentJournal
@@ -316,14 +317,14 @@ class SteppedEngine(Engine[Inline]):
     def _end_a_deadlock(self) -> bool:
         """Remount one node at which all holders of locks wait, and return whether there was one.
 
-        The original does not keep the order of the locks for its callers, and a late node can hide that from the check
-        in ``calling``. A user's program then goes on, but the checks fail.
+        Callers can break the order of the locks: two of them make a shared lock exclusive, or one climbs from a chain
+        that it holds twice, which a late node hides from ``calling``. A user's program then goes on, but a check fails.
         """
         for node, root in self.roots().items():
             if waiting := self.runner.nodes[node].waiting_clients():
                 holders = {holder for chain in root.top().subtree() for holder in chain.lock.holders}
                 if len(holders) > 1 and holders <= waiting:
-                    self.deadlocks.append(self.runner.describe_waits())
+                    self.deadlocks.append("\n".join(waits_and_locks(self.runner.nodes[node], root)))
                     return self.failures.disconnected(node, Cause.STALL)
         return False
 

@@ -143,7 +143,9 @@ class PageRun:
             case page.promise if master.blank:
                 return f"{node} promised epoch {client.epoch} on a new disk; expected no promise until it is filled"
             case page.promise:
-                return f"{node} promised epoch {client.epoch}; expected one above its last, {master.promised}"
+                return (
+                    f"the disk of {node} shows a promise of epoch {client.epoch}; expected more than {master.promised}"
+                )
             case page.accept:
                 least = f"epoch {master.promised}, which it has promised, or its version {shown(master.disk.tid)}"
                 return f"{node} stored version {shown(master.incoming.tid)}; expected none below {least}"

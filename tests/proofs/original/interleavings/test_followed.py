@@ -1,10 +1,12 @@
 """The real cluster follows the proved protocol, has no deadlock, and resumes an operation. Each check can fail."""
 
+import re
+from contextlib import suppress
 from itertools import permutations
 
 import pytest
 
-from hammer2_cluster.reference import ReferenceCluster
+from hammer2_cluster.reference import ReferenceCluster, WouldBlockError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.contents import elements_in
 from hammer2_cluster.reference.inspection import NO_DEADLOCK, StrictCluster, disks_of, engine_of
@@ -155,7 +157,9 @@ def test_a_deadlock_fails_a_check_and_names_the_waits():
     with injected(A_RESYNC_OVERTAKES), StrictCluster() as cluster, pytest.raises(AssertionError) as raised:
         resync_behind_a_late_snapshot(cluster)
     assert rule_broken_by(raised.value) == NO_DEADLOCK
-    assert "client 0 waits at node 0 for the lock" in str(raised.value)
+    resync, client = str(raised.value).splitlines()[1:]
+    assert resync == "at node 0, the synchronization of node 0 holds the super-root, and waits for the directory"
+    assert re.fullmatch("at node 0, client 0 holds the directory.*, and waits for the super-root", client)
 
 
 def test_a_deadlock_that_no_remount_ends_fails_a_check_too():
@@ -168,10 +172,29 @@ def test_a_deadlock_that_no_remount_ends_fails_a_check_too():
         resync_behind_a_late_snapshot(cluster)
 
 
-def test_a_users_program_goes_on_after_a_deadlock():
-    with injected(A_RESYNC_OVERTAKES), ReferenceCluster() as cluster:
-        resync_behind_a_late_snapshot(cluster)
-        assert len(engine_of(cluster).deadlocks) == 1
+def climb_from_a_file_that_a_late_node_locks_twice(cluster):
+    with cluster.lock_read_only(0):
+        with cluster.lock(1, shared=True) as reader:
+            reader.call(op.lookup_init, reader.cluster, 0)
+            reader.call(op.parent, reader.cluster)
+        writer = cluster.lock(2, queue=True)
+    writer.unlock()
+
+
+def make_two_shared_locks_exclusive(cluster):
+    locks = [cluster.lock_read_only(client) for client in (0, 1)]
+    for lock in locks:
+        with suppress(WouldBlockError):
+            lock.call(op.lookup_init, lock.cluster, 0)
+    locks[1].rollback()
+
+
+@pytest.mark.parametrize("calls", [climb_from_a_file_that_a_late_node_locks_twice, make_two_shared_locks_exclusive])
+def test_callers_that_break_the_order_of_locks_fail_a_check_but_their_program_goes_on(calls):
+    with StrictCluster(clients=3) as cluster, pytest.raises(AssertionError, match=NO_DEADLOCK):
+        calls(cluster)
+    with ReferenceCluster(clients=3) as cluster:
+        calls(cluster)
         assert (cluster.resync(0), cluster.late_nodes, cluster.leaks()) == (True, [], [])
 
 

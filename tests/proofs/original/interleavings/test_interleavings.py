@@ -3,7 +3,7 @@
 from functools import partial
 
 import pytest
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster.reference import KernelAssert
@@ -38,12 +38,13 @@ def test_random_runs_keep_the_invariants_use_every_rule_and_are_mostly_productiv
         return machines[-1]
 
     limits = settings(
-        max_examples=50,
+        max_examples=15,
         deadline=None,
         stateful_step_count=InterleavingMachine.rules_per_run,
         suppress_health_check=list(HealthCheck),
     )
-    run_state_machine_as_test(new_machine, settings=limits)
+    for number in range(8):  # Hypothesis repeats a cluster many times, and only one in eight has cuts
+        run_state_machine_as_test(seed(number)(new_machine), settings=limits)
     assert sum(machine.counts["productive runs"] for machine in machines) > len(machines) / 2
     basic = {"lock", "modify", "unlock", "fail", "reconnect", "resync"}
     extra = {"rollback", "restart", "lock_directory", "create", "delete", "rename", "inspect", "touch", "snapshot"}
@@ -173,7 +174,7 @@ def test_the_program_of_the_search_runs_as_printed():
 @pytest.mark.long
 def test_hypothesis_shrinks_a_failure_to_a_program(monkeypatch):
     run("check")
-    monkeypatch.setattr("hammer2_cluster.storage.tree.chains.StoredChains.unlock", lambda *_: None)
+    monkeypatch.setattr("hammer2_cluster.storage.tree.chains.StoredChains.drop", lambda *_: None)
     limits = settings(deadline=None, database=None, report_multiple_bugs=False, stateful_step_count=6)
     with pytest.raises(AssertionError) as caught:
         run_state_machine_as_test(partial(InterleavingMachine, "repaired-2"), settings=limits)
