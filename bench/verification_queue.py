@@ -1,4 +1,4 @@
-"""`make verify`, `make verify-quick` and `make test` beside 0.9.0, and the pieces of the first. It takes 20 minutes."""
+"""`make verify`, `make verify-quick` and `make test` beside 0.10.0, and the pieces of the first. It takes 20 minutes."""
 
 import heapq
 import json
@@ -19,7 +19,7 @@ from bench import ROOT, Figure
 from bench._process import Command
 from bench._release import checkout_of, pythons
 
-PEER = "0.9.0"
+PEER = "0.10.0"
 QUICK_CHECKS_PASSED = "the quick checks have passed"
 SAMPLE_SECONDS = 0.2
 
@@ -90,7 +90,7 @@ def figures() -> Iterator[Figure]:
     print("CPU-seconds of the pieces:", *(f"{seconds:.1f}" for seconds in present.pieces), file=sys.stderr)
     yield Figure("verify original", present.total, "CPU-s")
     for peer in peers:
-        yield Figure(f"beside {PEER}", present.total / peer.total, "times", at_most=1.2)
+        yield Figure(f"beside {PEER}", present.total / peer.total, "times", at_most=1.1)
         yield Figure(f"storing the results ({present.own:.0f} CPU-s) beside {PEER}", present.own / peer.own, "times")
         for name, seconds in present.steps.items():
             if name in peer.steps:
@@ -104,4 +104,4 @@ def figures() -> Iterator[Figure]:
         quick, tests = (_cpu_seconds_of(ROOT, target) for target in ("verify-quick", "test"))
     yield Figure(f"make verify-quick ({quick:.0f} CPU-s) beside verify", quick / present.total, "times", at_most=0.25)
     for released in peer_tests:
-        yield Figure(f"make test ({tests:.0f} CPU-s) beside {PEER}", tests / released.result(), "times", at_most=0.35)
+        yield Figure(f"make test ({tests:.0f} CPU-s) beside {PEER}", tests / released.result(), "times", at_most=1.1)
