@@ -19,6 +19,7 @@ from hammer2_oracle.selfcheck.verify.steps import DEFAULT_SEED
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, coverage, invariants, repairs
 from hammer2_proofs.original.interleavings.__main__ import STANDARD, Explore, main
+from hammer2_proofs.original.interleavings.cluster.followed import FOLLOWS
 from hammer2_proofs.original.interleavings.cluster.linked_subject import EQUALS
 from hammer2_proofs.original.interleavings.cluster.read_only import NO_ABSENCE, PREFERS, RETAINS
 from hammer2_proofs.original.interleavings.cluster.trees.calls import EQUALS_THE_MODEL
@@ -206,6 +207,6 @@ def test_the_manual_lists_exactly_the_invariants_that_are_checked():
     checked = {invariants.HEALING, *(invariant.__name__ for group in groups for invariant in group)}
     for source in Path(invariants.__file__).parent.rglob("*.py"):
         checked.update(re.findall(r'violation\(\s*"(\w+)"', source.read_text()))
-    checked |= {EQUALS, EQUALS_THE_MODEL, NO_ABSENCE, PREFERS, RETAINS}
+    checked |= {EQUALS, EQUALS_THE_MODEL, FOLLOWS, NO_ABSENCE, PREFERS, RETAINS}
     manual = ROOT / "docs/explanation/interleavings.md"
     assert set(re.findall(r"^\| `(\w+)` \|", manual.read_text(), re.MULTILINE)) == checked

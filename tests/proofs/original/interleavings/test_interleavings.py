@@ -10,6 +10,7 @@ from hammer2_cluster.reference import KernelAssert
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, search
+from hammer2_proofs.original.interleavings.cluster.followed import FollowedCluster
 from hammer2_proofs.original.interleavings.cluster.prepared import PREPARED
 from tests.support.bug_kit import HALF_IS_A_QUORUM, with_each_of_its_bugs
 
@@ -139,11 +140,12 @@ async def succeeds(*_):
             "a_node_in_sync",
         ),
         ("replication.state.writer_queue.WriterQueue.leave", lambda *_: None, "lock 1", "a_sound_quorum"),
-        ("storage.tree.chains.StoredChains.unlock", lambda *_: None, "check", "unlocking_releases"),
+        ("storage.tree.chains.StoredChains.drop", lambda *_: None, "lock 0; inspect 0; unlock 0", "unlocking_releases"),
     ],
 )
 def test_each_invariant_can_fail(monkeypatch, target, replacement, steps, invariant):
     run(steps)
+    monkeypatch.setattr(FollowedCluster, "require_the_protocol", lambda _: None)  # it finds a lost sync a step earlier
     monkeypatch.setattr(f"hammer2_cluster.{target}", replacement)
     with pytest.raises(AssertionError, match=rf"^{invariant}\w+ is violated"):
         run(steps)
