@@ -1,4 +1,4 @@
-"""`make verify`, `make verify-quick` and `make test` beside 0.10.0, and the pieces of the first. It takes 20 minutes."""
+"""`make verify`, `make verify-quick` and `make test` beside 0.10.0, and the first one's pieces. It takes 15 minutes."""
 
 import heapq
 import json
