@@ -1,6 +1,7 @@
 """The directory of a reference cluster: its first version, and the version that a disk holds."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import cache, lru_cache
 from itertools import count
 from typing import Final, NamedTuple
@@ -16,7 +17,7 @@ from hammer2_cluster.replication.outbox.batches import SoftView
 from hammer2_cluster.replication.outbox.marks import is_mark
 from hammer2_cluster.replication.outbox.member import flushed_volume, record_types
 from hammer2_cluster.storage.files.catalog import MARKS
-from hammer2_cluster.storage.files.filesystem import mount
+from hammer2_cluster.storage.files.filesystem import Filesystem, mount
 from hammer2_cluster.storage.files.fsck import Kind, problems_of
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.files.replicas import Block, Copies, Replicas
@@ -35,6 +36,8 @@ FILE_NAME: Final = b"file"
 """The entry that ``ReferenceCluster.lock`` locks."""
 MAX_DATA_BYTES: Final = EMBEDDED_BYTES
 """The most data in one entry, which is the size that fits into its inode."""
+OF_A_LIVE_ROOT: Final = (PFS_TYPE, PFS_FSID)
+"""The fields of the live root that belong to one node."""
 
 
 class Version(NamedTuple):
@@ -73,11 +76,16 @@ class Element(NamedTuple):
     def of(cls, bref: Entry | Blockref, content: bytes | None, *, is_live_root: bool = False) -> "Element":
         """Return a block without the elements below it."""
         if content is not None and bref.type == BrefType.INODE and not is_direct(content):
-            shared = bytearray(content)
-            for field in (TABLE, PFS_TYPE, PFS_FSID) if is_live_root else (TABLE,):
-                shared[field] = bytes(len(shared[field]))
-            content = bytes(shared)
+            content = with_zeros(content, (TABLE, *OF_A_LIVE_ROOT) if is_live_root else (TABLE,))
         return cls(bref.key, bref.keybits, bref.type, bref.flags, bref.mirror_tid, bref.methods, content)
+
+
+def with_zeros(inode: bytes, fields: Iterable[slice]) -> bytes:
+    """Return an inode with zeros in some fields."""
+    zeroed = bytearray(inode)
+    for field in fields:
+        zeroed[field] = bytes(len(zeroed[field]))
+    return bytes(zeroed)
 
 
 def new_disks(types: Sequence[int]) -> list[Disk]:
@@ -89,17 +97,23 @@ def new_disks(types: Sequence[int]) -> list[Disk]:
 @cache
 def _formatted(types: tuple[int, ...]) -> list[Disk]:
     disks = [Disk() for _ in types]
+    with filling(disks, types) as (store, filesystem):
+        store.run(filesystem.put(FILE_NAME, [], 0))
+        store.run(filesystem.flush())
+    return disks
+
+
+@contextmanager
+def filling(disks: Sequence[Disk], types: Sequence[int]) -> Iterator[tuple[Store, Filesystem]]:
+    """Format the disks, and yield a filesystem that writes to all of them, whatever their types."""
     ids = count(1)
     writes_to_all_types = REPAIRED_2._replace(believed_writes=False)
-    # A soft member would take the focus of this write, so it gets its type afterwards.
+    # A soft member would take the focus of these writes, so it gets its type afterwards.
     hard_types = [PfsType.SLAVE if pfs_type in SOFT_TYPES else pfs_type for pfs_type in types]
     store = Store.make(disks, hard_types, lambda: next(ids).to_bytes(UUID_BYTES), semantics=writes_to_all_types)
-    filesystem = store.run(mount(store.on, store.chains, LABEL))
-    store.run(filesystem.put(FILE_NAME, [], 0))
-    store.run(filesystem.flush())
+    yield store, store.run(mount(store.on, store.chains, LABEL))
     for node, disk in enumerate(disks) if SOFT_TYPES.intersection(types) else ():
         at_once(record_types(disk, node, types))
-    return disks
 
 
 def data_in(inode: bytes | bytearray) -> bytes:

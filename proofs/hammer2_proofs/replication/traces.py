@@ -6,9 +6,12 @@ in the abstract protocol, several versions may be on their way to one master, so
 In the names below, *page* means the abstract protocol. A *record* is the write that admits a replacement disk.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final, NamedTuple
 
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.state.actions import Action
+from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS
 from hammer2_proofs.replication.survival.notation import shown
 from hammer2_proofs.support.promises import Promise, Violation
@@ -66,6 +69,15 @@ _DECISIONS: Final = {
 def tid_of(on_disk: int) -> Tid:
     """Return the protocol's form of a tid on a disk."""
     return Tid(Epoch(on_disk >> EPOCH_BITS), on_disk % (1 << EPOCH_BITS))
+
+
+def decision_of(control: Control, action: str, indices: Sequence[int]) -> Committed | Read | None:
+    """Return the observation for an action that the engine has just taken, if it acknowledges or reads."""
+    if action in (Action.READY, Action.ACKNOWLEDGE):
+        return Committed(tid_of(control.now.client(indices[0]).tid))
+    if action in (Action.READ, Action.READ_AGAIN):
+        return Read(tid_of(deref(control.now.agreed_tid(control.setup))))
+    return None
 
 
 class PageRun:

@@ -14,8 +14,8 @@ such as "Promise 1 0", or a move that is made as soon as it is possible. The mov
 
 So "1 2 until Acknowledge" runs node 1 whenever it can, and otherwise node 2, until a write is acknowledged. A move that
 is the only possible one is made even if it is not listed. The actions are in
-``hammer2_spec.replication.protocol.model``. Their indices are a client, a node, or both in that order: in "Promise 1
-0", node 0 makes a promise to client 1.
+``hammer2_spec.replication.protocol.model``. Their indices are a client, a node, or both in that order: in
+"Promise 1 0", node 0 makes a promise to client 1.
 
 A ``Scenario`` takes a name, each client's operations (``W`` is one write, ``WW`` two), and the number and kinds of
 faults. ``watched`` adds the resync workers, ``in_flight`` makes answers separate moves, and ``pausing`` lets a client

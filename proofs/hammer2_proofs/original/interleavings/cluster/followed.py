@@ -11,7 +11,7 @@ from functools import lru_cache, partial
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.reference.contents import Element, elements_in
+from hammer2_cluster.reference.contents import OF_A_LIVE_ROOT, Element, elements_in, with_zeros
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.reference.inspection import StrictCluster
 from hammer2_cluster.reference.stepping import SteppedEngine
@@ -24,9 +24,8 @@ from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
 from hammer2_cluster.storage.tree.promises import promised_in
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.replication.survival.notation import shown
-from hammer2_proofs.replication.traces import Committed, Flushed, PageRun, Promised, Read, tid_of
+from hammer2_proofs.replication.traces import Flushed, PageRun, Promised, Read, decision_of, tid_of
 from hammer2_proofs.support.promises import Violation, require
-from hammer2_spec.original.effects.modifying import PFS_FSID, PFS_TYPE
 from hammer2_spec.replication.survival import Epoch, Tid
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefFlag
 
@@ -56,10 +55,8 @@ def as_on_all_nodes(snapshot: Element) -> Element:
     """A snapshot of the super-root has a copy of the live root, with the id and the type of one node."""
     if not (snapshot.flags & BrefFlag.PFSROOT and snapshot.content and snapshot.below is not None):
         return snapshot
-    content = bytearray(snapshot.content)
-    for field in (PFS_TYPE, PFS_FSID) if snapshot.key == dirhash(LABEL) else ():
-        content[field] = bytes(len(content[field]))
-    return snapshot._replace(content=bytes(content), below=tuple(map(as_on_all_nodes, snapshot.below)))
+    content = with_zeros(snapshot.content, OF_A_LIVE_ROOT if snapshot.key == dirhash(LABEL) else ())
+    return snapshot._replace(content=content, below=tuple(map(as_on_all_nodes, snapshot.below)))
 
 
 class _Event(NamedTuple):
@@ -105,11 +102,9 @@ class Follower:
         if action == Action.PROMISE:
             master = indices[1]
             self._note(f"the promise of master {master}", self._check_promise, master, self._masters[master].durable)
-        elif action in (Action.READY, Action.ACKNOWLEDGE):
-            committed = Committed(tid_of(control.now.client(indices[0]).tid))
-            self._note(f"the commit of client {indices[0]}", self.run.follow, committed)
-        elif action in (Action.READ, Action.READ_AGAIN):
-            self._note("a read", self.run.follow, Read(tid_of(deref(control.now.agreed_tid(control.setup)))))
+        elif decision := decision_of(control, action, indices):
+            name = "a read" if isinstance(decision, Read) else f"the commit of client {indices[0]}"
+            self._note(name, self.run.follow, decision)
         return True
 
     def _note(self, name: str, check: Callable[..., None], *arguments: object) -> None:

@@ -2,12 +2,18 @@
 
 from typing import Final
 
-from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.lineage import last_write
-from hammer2_proofs.replication.traces import Committed, Flushed, Observation, PageRun, Promised, Read, Replaced, tid_of
+from hammer2_proofs.replication.traces import (
+    Flushed,
+    Observation,
+    PageRun,
+    Promised,
+    Replaced,
+    decision_of,
+    tid_of,
+)
 from hammer2_proofs.store.stateful.simulator.audit import Disk
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.events import Rare
@@ -73,7 +79,5 @@ class Page:
 
     def _acted(self, control: Control, action: str, indices: tuple[int, ...]) -> None:
         """Observe the actions with which the simulated clients acknowledge and read."""
-        if action in (Action.READY, Action.ACKNOWLEDGE):
-            self._observe(Committed(tid_of(control.now.client(indices[0]).tid)))
-        elif action in (Action.READ, Action.READ_AGAIN):
-            self._observe(Read(tid_of(deref(control.now.agreed_tid(control.setup)))))
+        if decision := decision_of(control, action, indices):
+            self._observe(decision)

@@ -115,12 +115,12 @@ class ClusterInForm(ClusterOnImages, FollowedCluster):
         self._restart_if_idle(is_session_next=not options.get("shared") and options.get("soft") is None)
         return super().lock(client, **options)
 
-    def lock_directory(self, client: int = 0, **options: Any) -> LockedDirectory:  # noqa: ANN401 - as above
+    def lock_directory(self, client: int = 0, **options: Any) -> LockedDirectory:  # noqa: ANN401 - passed on unchanged
         """See ``ReferenceCluster``."""
         self._restart_if_idle(is_session_next=not options.get("shared"))
         return super().lock_directory(client, **options)
 
-    def lock_read_only(self, client: int = 0, **options: Any) -> ReadOnlyLock:  # noqa: ANN401 - as above
+    def lock_read_only(self, client: int = 0, **options: Any) -> ReadOnlyLock:  # noqa: ANN401 - passed on unchanged
         """See ``ReferenceCluster``."""
         self._restart_if_idle(is_session_next=False)
         return super().lock_read_only(client, **options)

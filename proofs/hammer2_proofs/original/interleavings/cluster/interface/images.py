@@ -6,24 +6,18 @@ They are written like those of a new cluster: in turn and without a session, whi
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
-from itertools import count
 from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.original.membership import SOFT_TYPES
 from hammer2_cluster.reference import operations as op
+from hammer2_cluster.reference.contents import filling
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.replication.local import Store
-from hammer2_cluster.replication.outbox.member import record_types
-from hammer2_cluster.storage.files.filesystem import Filesystem, mount
-from hammer2_cluster.storage.files.pfs import LABEL
-from hammer2_cluster.storage.tree.chains import UUID_BYTES
+from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE
 from hammer2_proofs.original.interleavings.cluster.interface.elements import ELEMENTS, fill, make_element, make_inode
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import OLD, SIZES
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import expect
-from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType
 
 FREE_BYTES: Final[Mapping[str, int]] = {"nearly full": 160 << 10, "full": 32 << 10}
@@ -79,24 +73,18 @@ def images_of(
     for option, pfs_type in _FOLLOWERS.items():
         types += [pfs_type] * followers.get(option, 0)
     disks = [Disk() for _ in types]
-    ids = count(1)
-    writes_to_all_types = REPAIRED_2._replace(believed_writes=False)
-    hard_types = [PfsType.SLAVE if pfs_type in SOFT_TYPES else pfs_type for pfs_type in types]
-    store = Store.make(disks, hard_types, lambda: next(ids).to_bytes(UUID_BYTES), semantics=writes_to_all_types)
-    filesystem = store.run(mount(store.on, store.chains, LABEL))
-    for name, data in SIZES[size].items():
-        store.run(filesystem.put(name, [data], len(data)))
-    with _committing(store, filesystem) as directory:
-        if element != "file":
-            make_element(directory, element)
-            ELEMENTS[element].set_text(directory, OLD)
-    if has_snapshots or space in FREE_BYTES:
+    with filling(disks, types) as (store, filesystem):
+        for name, data in SIZES[size].items():
+            store.run(filesystem.put(name, [data], len(data)))
         with _committing(store, filesystem) as directory:
-            for label in LABELS if has_snapshots else ():
-                expect(directory.call(op.snapshot, directory.cluster, label.decode()), 0)
-            if space in FREE_BYTES:
-                filler = make_inode(directory, directory.cluster, _FILLER, type=REGULAR_FILE)
-                fill(directory, filler, deref(store.volumes[0]).freemap, FREE_BYTES[space])
-    for node, disk in enumerate(disks) if SOFT_TYPES.intersection(types) else ():
-        at_once(record_types(disk, node, types))
+            if element != "file":
+                make_element(directory, element)
+                ELEMENTS[element].set_text(directory, OLD)
+        if has_snapshots or space in FREE_BYTES:
+            with _committing(store, filesystem) as directory:
+                for label in LABELS if has_snapshots else ():
+                    expect(directory.call(op.snapshot, directory.cluster, label.decode()), 0)
+                if space in FREE_BYTES:
+                    filler = make_inode(directory, directory.cluster, _FILLER, type=REGULAR_FILE)
+                    fill(directory, filler, deref(store.volumes[0]).freemap, FREE_BYTES[space])
     return [disk.durable for disk in disks]
