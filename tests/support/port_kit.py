@@ -42,9 +42,9 @@ class InProcess:
             state, outcome, result = self.port.perform(
                 operation, lambda call: below(CALL.decode(msgspec.json.encode(call)))
             )
+            reply = {"state": state, "outcome": outcome} | ({} if result is ... else {"result": result})
+            return REPLY.decode(msgspec.json.encode(reply))
         except Diverged as endless:
             return endless
-        except Exception as crash:  # noqa: BLE001 - a process would exit
+        except Exception as crash:  # noqa: BLE001 - a process would exit, or break the protocol
             return Failed(repr(crash))
-        reply = {"state": state, "outcome": outcome} | ({} if result is ... else {"result": result})
-        return REPLY.decode(msgspec.json.encode(reply))

@@ -20,6 +20,8 @@ import icontract
 from icontract._checkers import _create_violation_error, find_checker
 from icontract._types import Contract
 
+from hammer2_spec.original.breach import Breach
+
 Condition = Callable[..., object]
 Values = dict[str, Any]
 """The arguments of a call by name, and later also ``OLD`` and ``result``."""
@@ -127,7 +129,7 @@ class Contracts:
         for declared, condition, names in checks.preconditions:
             answer = condition(*map(values.get, names))
             if answer is not True and not self._finished(answer):
-                raise self._violation(Kind.PRECONDITION, declared, names, values)
+                raise self._violation(Kind.PRECONDITION, declared, names, values, answer)
         if checks.snapshots:
             old = values["OLD"] = SimpleNamespace()
             for declared, capture, names in checks.snapshots:
@@ -140,7 +142,7 @@ class Contracts:
         for declared, condition, names in checks.postconditions:
             answer = condition(*map(values.get, names))
             if answer is not True and not self._finished(answer):
-                raise self._violation(Kind.POSTCONDITION, declared, names, values)
+                raise self._violation(Kind.POSTCONDITION, declared, names, values, answer)
         return result
 
     def _finished(self, answer: object) -> object:
@@ -150,7 +152,9 @@ class Contracts:
             raise TypeError(f"a contract of {self.function.__qualname__} is a coroutine: make it a plain function")
         return answer
 
-    def _violation(self, kind: Kind, declared: Contract, names: tuple[str, ...], values: Values) -> BaseException:
+    def _violation(
+        self, kind: Kind, declared: Contract, names: tuple[str, ...], values: Values, answer: object
+    ) -> BaseException:
         description = declared.description or ("" if is_lambda(declared.condition) else declared.condition.__name__)
         headline = f"{self.function.__qualname__} {kind.value} {description}".rstrip(": ")
         read = {name: values[name] for name in names if name in values}
@@ -163,7 +167,8 @@ class Contracts:
                 return _create_violation_error(retitled, read)
         shown = [] if self._scope and kind is Kind.PRECONDITION else read.keys() - {"on", "semantics", "OLD"}
         details = [f"{name} was {summary(value)}" for name, value in read.items() if name in shown]
-        return icontract.ViolationError("\n".join([headline, *details]))
+        breach = [str(answer)] if isinstance(answer, Breach) else []
+        return icontract.ViolationError("\n".join([headline, *breach, *details]))
 
 
 def enforced(decorated: Callable[..., Any]) -> Callable[..., Any]:

@@ -11,7 +11,7 @@ from hammer2_cluster.core.contracts import Function as Operation
 from hammer2_cluster.core.enforcement import Condition, enforced
 from hammer2_cluster.original.contracts import RUNNERS_SCOPE
 from hammer2_spec.original.cluster_rules import ClusterView
-from hammer2_spec.original.effects.writing import the_result_is_0_without_repairs
+from hammer2_spec.original.effects.reference import the_result_is_0_without_repairs
 from hammer2_spec.original.semantics import REPAIRED
 
 Rule = Callable[[ClusterView], bool]

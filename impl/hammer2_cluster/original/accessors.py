@@ -20,8 +20,8 @@ from hammer2_cluster.original.membership import writable_at_once
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.effects import accessors as effects
+from hammer2_spec.original.effects import writing
 from hammer2_spec.original.quorum_rules import ACCEPTANCE
 from hammer2_spec.original.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag, enc_check
@@ -200,9 +200,9 @@ async def setflush(on: Runner, cluster: Cluster | None) -> None:
 
 
 @snapshot(effects.methods, name="methods")
-@snapshot(quorum_rules.rejected_members, name="rejected")
+@snapshot(writing.rejected_members, name="rejected")
 @ensure(effects.each_writable_member_has_the_check_and_keeps_its_compression)
-@ensure(quorum_rules.only_accepted_members_are_written, needs=ACCEPTANCE)
+@ensure(writing.only_accepted_members_are_written, needs=ACCEPTANCE)
 @operation
 def setmethod_check(on: Runner, cluster: Cluster | None, check_algo: int) -> None:
     """Set the check algorithm (the low four bits of check_algo) of every present chain (L222-238).

@@ -20,12 +20,12 @@ from hammer2_cluster.original.objects import Cluster, ClusterItem, Pfs
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects import as_of as effects
-from hammer2_spec.original.effects import marks
+from hammer2_spec.original.effects import reference
 from hammer2_spec.vocabulary import ChainFlag, Lookup, PfsType, Resolve
 
 
 @require(rules.is_not_locked, "an unlocked cluster")
-@mark_contracts(marks.no_node_gains_or_loses_a_mark, derives=True)
+@mark_contracts(reference.no_node_gains_or_loses_a_mark, derives=True)
 @ensure(effects.a_trusted_and_intact_member_is_chosen, needs=IDEAL, costly=True)
 @ensure(effects.the_view_is_one_member_that_is_only_read, needs=IDEAL)
 @operation

@@ -73,7 +73,7 @@ class CallLog:
     async def lock(self, chain: Chain, how: int) -> None:
         await self._below.lock(chain, how)
         self.gains.append((chain, 0 if how & Resolve.NOREF else 1, 1))
-        self.calls.append(Call("lock", chain, (how,), chain.error != 0))
+        self.calls.append(Call("lock", chain, (how,), chain.error != 0, error=chain.error))
 
     def unlock(self, chain: Chain) -> None:
         self._below.unlock(chain)
@@ -111,7 +111,7 @@ class CallLog:
         """Return whether the parent has failed. The change of its entries has then failed too."""
         if parent is None or not parent.error:
             return False
-        self.calls.append(Call("damaged parent", parent, has_failed=True))
+        self.calls.append(Call("damaged parent", parent, has_failed=True, error=parent.error))
         return True
 
     async def create(
@@ -131,7 +131,7 @@ class CallLog:
         has_failed = self._note_damage(parent.chain) or error != 0
         if supplied is None and item.chain is not None:
             self.gains.append((item.chain, 1, 1))
-        self.calls.append(Call("create", parent, (pmp, type, bytes, flags), has_failed, item.chain))
+        self.calls.append(Call("create", parent, (pmp, type, bytes, flags), has_failed, item.chain, error))
         return error
 
     async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:
@@ -148,7 +148,7 @@ class CallLog:
 
     async def modify(self, chain: Chain, flags: int) -> None:
         await self._below.modify(chain, flags)
-        self.calls.append(Call("modify", chain, (flags,), chain.error != 0))
+        self.calls.append(Call("modify", chain, (flags,), chain.error != 0, error=chain.error))
 
     async def resize(self, ip: Inode | None, parent: Chain, chain: Chain, nradix: int, flags: int) -> None:
         await self._below.resize(ip, parent, chain, nradix, flags)
@@ -180,7 +180,7 @@ class CallLog:
             for _, chain in cluster.members():
                 self.gains.append((chain, 1, 1))
                 self.calls.append(Call("new inode", chain, (bytes(chain.data or b""), chain.bref.flags)))
-        self.calls.append(Call("inode_create", hmp, (name, flags), error != 0, cluster and cluster.focus))
+        self.calls.append(Call("inode_create", hmp, (name, flags), error != 0, cluster and cluster.focus, error))
         return ip, cluster, error
 
     def inode_unlock_ex(self, ip: Inode, cluster: Cluster) -> None:

@@ -18,7 +18,17 @@ from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_spec.original import cluster_rules, quorum_rules
-from hammer2_spec.original.effects import conservation, entry, lock_order, lookups, marks, writing
+from hammer2_spec.original.effects import (
+    conservation,
+    entry,
+    lock_order,
+    lookups,
+    marks,
+    reference,
+    searches,
+    verdicts,
+    writing,
+)
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics, repairs_of
 from hammer2_spec.vocabulary import ClusterFlag
@@ -88,7 +98,7 @@ def operation(function: Function) -> Function:
         snapshot(entry.Entry, name="entry", costly=True),
         ensure(conservation.references_and_locks_are_conserved, needs=IDEAL, costly=True),
         ensure(conservation.a_cluster_is_freed_with_its_last_reference, needs=IDEAL, costly=True),
-        ensure(conservation.each_cluster_keeps_its_pfs_and_its_other_flags, costly=True),
+        ensure(reference.each_cluster_keeps_its_pfs_and_its_other_flags, costly=True),
     )(function)
 
 
@@ -101,26 +111,34 @@ def requires_a_focus(function: Function) -> Function:
     return require(cluster_rules.has_a_focus, "a cluster with a focus", error=fault)(function)
 
 
+def ensure_ideally(*rules: Callable[..., object], needs: Collection[str] = IDEAL) -> Callable[[Function], Function]:
+    """Ensure costly rules that need all repairs, and no late node. They are checked in this order."""
+    return _all_of(*(ensure(rule, needs=needs, costly=True) for rule in reversed(rules)))
+
+
 def lock_order_contracts() -> Callable[[Function], Function]:
     """Ensure the rules of every operation that waits for locks while it holds others."""
-    return _all_of(
-        ensure(lock_order.the_copies_of_an_element_are_locked_in_slot_order, needs=IDEAL, costly=True),
-        ensure(lock_order.a_directory_is_locked_before_anything_below_it, needs=IDEAL, costly=True),
+    return ensure_ideally(
+        lock_order.a_directory_is_locked_before_anything_below_it,
+        lock_order.the_copies_of_an_element_are_locked_in_slot_order,
     )
 
 
-def mark_contracts(*rules: Callable[..., bool], derives: bool = False) -> Callable[[Function], Function]:
+def mark_contracts(*rules: Callable[..., object], derives: bool = False) -> Callable[[Function], Function]:
     """Ensure these rules of ``marks``, and that damage stays. derives: whether the result has a new cluster."""
-    of_the_result = marks.the_result_shares_the_marks_of_its_source, marks.the_result_is_not_read_from_a_marked_node
+    of_the_result = (
+        reference.the_result_shares_the_marks_of_its_source,
+        reference.the_result_is_not_read_from_a_marked_node,
+    )
     return _all_of(
         snapshot(marks.marks, name="marks", needs=MARKS, costly=True),
         *(ensure(rule, needs=IDEAL_MARKS, costly=True) for rule in rules),
         *(ensure(rule, needs=MARKS, costly=True) for rule in of_the_result if derives),
-        ensure(marks.a_damaged_element_keeps_its_flag, needs=MARKS, costly=True),
+        ensure(reference.a_damaged_element_keeps_its_flag, needs=MARKS, costly=True),
     )
 
 
-def write_mark_contracts(rule: Callable[..., bool]) -> Callable[[Function], Function]:
+def write_mark_contracts(rule: Callable[..., object]) -> Callable[[Function], Function]:
     """Ensure a rule for the nodes that a write marks, and the rule for super-roots."""
     return mark_contracts(rule, marks.a_failed_write_to_a_super_root_flags_its_element)
 
@@ -133,37 +151,78 @@ def quorum_contracts(*repairs: str) -> Callable[[Function], Function]:
     )
 
 
+def member_contracts() -> Callable[[Function], Function]:
+    """Ensure the rules of every write to ``cluster`` on its members, which ``OLD.able`` must have, and its verdict."""
+    return _all_of(
+        snapshot(writing.rejected_members, name="rejected"),
+        ensure_ideally(
+            writing.a_written_cluster_is_resolved,
+            writing.a_written_cluster_keeps_its_focus,
+            reference.a_cluster_with_an_error_has_the_verdict_of_a_vote,
+            writing.a_writable_member_leaves_only_if_it_fails,
+        ),
+    )
+
+
 def write_contracts(repair: str) -> Callable[[Function], Function]:
     """Ensure the rules of every write to ``cluster`` that returns an Error with this repair, and is void in C."""
     return _all_of(
-        snapshot(quorum_rules.rejected_members, name="rejected"),
-        ensure(writing.the_cluster_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True),
+        error_contracts(),
+        member_contracts(),
         quorum_contracts(repair),
-        ensure(quorum_rules.only_accepted_members_are_written, needs=quorum_rules.ACCEPTANCE),
-        ensure(writing.success_marks_every_node_that_lacks_the_write, needs=MARKS),
-        ensure(writing.success_leaves_write_access, needs=[repair]),
-        ensure(writing.the_result_is_0_without_repairs),
+        ensure(writing.only_accepted_members_are_written, needs=quorum_rules.ACCEPTANCE),
+        ensure(reference.success_marks_every_node_that_lacks_the_write, needs=MARKS),
+        ensure(reference.success_leaves_write_access, needs=[repair]),
+        ensure(reference.the_result_is_0_without_repairs),
     )
+
+
+def error_contracts() -> Callable[[Function], Function]:
+    """Ensure the rules on the number that a failed write returns."""
+    return ensure_ideally(verdicts.an_error_has_a_cause, reference.a_failure_returns_the_error_of_the_cluster)
+
+
+def parent_contracts(needs: Collection[str] = IDEAL) -> Callable[[Function], Function]:
+    """Ensure the rules on the verdict of the parent of a write."""
+    rules = writing.the_parent_of_a_write_is_resolved, writing.the_parent_of_a_write_keeps_its_focus
+    return ensure_ideally(*rules, needs=needs)
 
 
 def search_contracts(*repairs: str) -> Callable[[Function], Function]:
     """Ensure the rules that lookup and next share, given the repairs by which the members of a result agree."""
     return _all_of(
-        snapshot(lambda on, cparent: lookups.deciding_foci(on, cparent), name="focus_slots", needs=IDEAL, costly=True),
-        snapshot(lookups.failed_slots, name="failed_slots", needs=IDEAL, costly=True),
+        snapshot(lambda on, cparent: searches.deciding_foci(on, cparent), name="focus_slots", needs=IDEAL, costly=True),
+        snapshot(searches.failed_slots, name="failed_slots", needs=IDEAL, costly=True),
+        ensure_ideally(
+            lookups.key_next_is_0_if_nothing_is_found,
+            lookups.key_next_skips_no_element_of_any_member,
+            lookups.key_next_leads_behind_a_disputed_element,
+        ),
+        ensure(lookups.the_result_is_the_least_agreed_element_in_the_range, needs=ALL_REPAIRS, costly=True),
         lock_order_contracts(),
-        mark_contracts(marks.no_node_gains_or_loses_a_mark, derives=True),
-        ensure(lock_order.no_search_ascends_on_one_node_alone, needs=IDEAL, costly=True),
-        ensure(lookups.each_node_searches_the_rest_of_the_range, needs=IDEAL, costly=True),
-        ensure(lookups.exactly_the_readable_members_are_asked, needs=IDEAL, costly=True),
-        ensure(lookups.the_element_is_resolved_and_follows_the_focus_of_the_parent, needs=IDEAL, costly=True),
-        ensure(lookups.a_search_fails_exactly_without_an_agreed_answer, needs=IDEAL, costly=True),
-        ensure(lookups.exactly_the_readable_members_that_agree_stay, needs=IDEAL, costly=True),
-        ensure(lookups.an_ascent_keeps_the_mode_of_the_locks, needs=IDEAL, costly=True),
-        ensure(lookups.its_members_have_the_same_type_key_and_size, needs=repairs),
-        ensure(lookups.an_element_with_hard_access_has_a_quorum_at_its_focus, needs=QUORUM),
-        ensure(lookups.an_element_with_a_sound_majority_is_served, needs=MAJORITY),
-        ensure(lookups.an_element_has_members_and_no_foreign_focus),
+        mark_contracts(reference.no_node_gains_or_loses_a_mark, derives=True),
+        ensure_ideally(
+            lookups.an_ascent_keeps_the_mode_of_the_locks,
+            lookups.each_node_searches_the_rest_of_the_range,
+            lookups.only_readable_members_are_asked,
+            lookups.every_readable_member_is_asked,
+            lock_order.no_search_ascends_on_one_node_alone,
+            lookups.a_search_without_an_agreed_answer_refuses_the_parent,
+            lookups.a_search_fails_only_if_no_answer_can_win,
+            lookups.exactly_the_outvoted_members_leave_the_parent,
+            lookups.the_element_has_exactly_the_agreeing_members,
+            lookups.a_searched_parent_is_resolved,
+            lookups.a_searched_parent_keeps_its_focus,
+            lookups.a_found_element_is_resolved,
+            lookups.a_found_element_follows_the_focus_of_the_parent,
+            lookups.ddflag_marks_an_element_of_inodes,
+            reference.a_refused_parent_has_the_focus_under_which_no_answer_has_won,
+            reference.a_result_with_an_error_has_the_verdict_of_a_vote,
+        ),
+        ensure(reference.its_members_have_the_same_type_key_and_size, needs=repairs),
+        ensure(reference.a_result_with_hard_access_has_a_quorum_at_its_focus, needs=QUORUM),
+        ensure(reference.a_result_with_a_sound_majority_is_served, needs=MAJORITY),
+        ensure(reference.an_element_has_members_and_no_foreign_focus),
     )
 
 

@@ -7,7 +7,7 @@ from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original import accessors, votes
 from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
-    IDEAL,
+    ensure_ideally,
     mark_contracts,
     operation,
     requires_a_focus,
@@ -19,7 +19,7 @@ from hammer2_cluster.original.runner import Runner
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.decision.configuration import ABSENT
 from hammer2_spec.original.effects import data as effects
-from hammer2_spec.original.effects import entry, marks
+from hammer2_spec.original.effects import entry, reference
 from hammer2_spec.vocabulary import ChainFlag, Error
 
 
@@ -42,7 +42,7 @@ def rdata(cluster: Cluster | None) -> Chain:
 
 @requires_a_focus
 @ensure(effects.the_result_is_the_focus)
-@ensure(effects.the_result_is_modified)
+@ensure(reference.the_result_is_modified)
 def wdata(cluster: Cluster | None) -> Chain:
     """Return the chain to write data to: the focus (L1271-1276).
 
@@ -96,14 +96,17 @@ def discard_if_invalid(on: Runner, read: Iocb) -> None:
 
 @require(rules.is_referenced, "a referenced cluster")
 @snapshot(entry.Entry, name="entry", costly=True)
-@snapshot(effects.sources, name="sources", costly=True)
-@mark_contracts(marks.no_node_gains_or_loses_a_mark)
-@ensure(effects.a_load_fails_only_after_reading_every_source, needs=IDEAL, costly=True)
-@ensure(effects.data_that_is_not_in_memory_is_read, needs=IDEAL, costly=True)
+@snapshot(effects.choices_of_sources, name="sources", costly=True)
+@mark_contracts(reference.no_node_gains_or_loses_a_mark)
+@ensure_ideally(reference.a_load_uses_every_valid_copy)
+@ensure_ideally(effects.a_load_calls_back_once_or_starts_a_read)
+@ensure(effects.an_unwritten_block_is_delivered_as_zeros, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.the_callback_gets_an_error_or_a_chain, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.data_that_is_not_in_memory_is_read, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.data_in_memory_is_delivered_at_once, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.the_data_comes_from_a_trusted_member_with_the_last_write, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.the_control_block_belongs_to_this_call, costly=True)
-@ensure(effects.the_cluster_has_a_control_block)
+@ensure(reference.the_cluster_has_a_control_block)
 @operation
 def load_async(on: Runner, cluster: Cluster | None, callback: Callable[[Iocb], None], ptr: object) -> None:
     """Load the cluster's data and call back exactly once (L1278-1372), immediately if a member already has the data.

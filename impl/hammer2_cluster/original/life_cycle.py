@@ -2,16 +2,21 @@
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
-from hammer2_cluster.original.contracts import SEQUENTIAL, mark_contracts, operation
+from hammer2_cluster.original.contracts import (
+    SEQUENTIAL,
+    mark_contracts,
+    operation,
+)
 from hammer2_cluster.original.elements import own_error
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner, reach
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import entry, marks
+from hammer2_spec.original.effects import entry, reference
 from hammer2_spec.original.effects import life_cycle as effects
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag
 
 
+@ensure(effects.the_result_takes_over_the_reference_of_the_chain)
 @ensure(effects.the_chain_is_the_focus_and_the_only_member)
 @ensure(effects.only_a_chain_without_an_error_gives_access, needs=["reported_chain"])
 @ensure(effects.ddflag_marks_an_inode, needs=["known_ddflag"])
@@ -84,7 +89,7 @@ async def ref(on: Runner, cluster: Cluster | None) -> None:
 )
 @snapshot(effects.refs, name="refs")
 @snapshot(lambda cluster: cluster.focus, name="focus")
-@ensure(effects.the_focus_stays_until_the_cluster_is_freed)
+@ensure(reference.the_focus_stays_until_the_cluster_is_freed)
 @ensure(effects.one_reference_is_released)
 @operation
 async def drop(on: Runner, cluster: Cluster | None) -> None:
@@ -136,8 +141,9 @@ def wait(on: Runner, cluster: Cluster | None) -> None:
 
 
 @require(lambda ocluster: rules.is_referenced(ocluster), "a referenced cluster")
-@mark_contracts(marks.no_node_gains_or_loses_a_mark, derives=True)
-@ensure(effects.the_copy_is_an_unresolved_cluster_of_the_same_pfs)
+@mark_contracts(reference.no_node_gains_or_loses_a_mark, derives=True)
+@ensure(effects.the_copy_is_unresolved)
+@ensure(effects.the_copy_is_a_new_cluster_of_the_same_pfs)
 @ensure(effects.the_copy_has_the_same_members, needs=SEQUENTIAL)
 @ensure(effects.the_copy_has_the_same_ddflag, needs=["known_ddflag"])
 @operation

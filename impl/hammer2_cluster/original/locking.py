@@ -2,7 +2,13 @@
 
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelAssert, deref, kkassert
-from hammer2_cluster.original.contracts import IDEAL, SEQUENTIAL, mark_contracts, operation
+from hammer2_cluster.original.contracts import (
+    IDEAL,
+    SEQUENTIAL,
+    ensure_ideally,
+    mark_contracts,
+    operation,
+)
 from hammer2_cluster.original.elements import inode_of, own_error
 from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.original.objects import Chain, Cluster
@@ -11,7 +17,7 @@ from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
-from hammer2_spec.original.effects import life_cycle, lock_order, marks, writing
+from hammer2_spec.original.effects import life_cycle, lock_order, reference, verdicts
 from hammer2_spec.original.effects import locking as effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.original.semantics import Semantics
@@ -111,20 +117,25 @@ def resolve(on: Runner, cluster: Cluster | None) -> None:
 @require(rules.is_a_copy, "a cluster that is not an inode's own")
 @require(rules.is_not_locked, "an unlocked cluster")
 @snapshot(life_cycle.refs, name="refs")
-@mark_contracts(marks.no_node_gains_or_loses_a_mark)
+@mark_contracts(reference.no_node_gains_or_loses_a_mark)
 @ensure(lock_order.the_copies_of_an_element_are_locked_in_slot_order, needs=IDEAL, costly=True)
-@ensure(effects.a_lock_fails_only_if_the_members_cannot_serve, needs=IDEAL, costly=True)
+@ensure_ideally(
+    effects.a_lock_fails_only_if_the_members_cannot_serve,
+    effects.a_lock_fails_exactly_if_the_cluster_has_an_error,
+    verdicts.an_error_has_a_cause,
+    reference.a_failed_lock_has_the_error_of_a_vote,
+)
 @ensure(effects.each_member_is_locked_in_the_requested_mode, costly=True)
 @ensure(effects.only_a_successful_lock_without_noref_adds_a_reference)
 @ensure(effects.a_locked_cluster_is_resolved, needs=IDEAL, costly=True)
-@ensure(effects.a_lock_with_hard_access_has_a_quorum_at_the_focus, needs=QUORUM)
+@ensure(reference.a_lock_with_hard_access_has_a_quorum_at_the_focus, needs=QUORUM)
 @ensure(quorum_rules.a_sound_majority_is_served, needs=MAJORITY + SEQUENTIAL)
 @ensure(lambda cluster, result: result == cluster.error, "the result is the vote's error", needs=["failed_lock"])
 @ensure(effects.the_cluster_is_locked_exactly_on_success)
 @ensure(rules.what_is_locked_holds_its_chains_locked, "on success, its chains are locked")
-@ensure(rules.an_unlocked_cluster_has_no_focus)
+@ensure(effects.an_unlocked_cluster_has_no_focus)
 @ensure(rules.without_an_error_there_is_a_focus_without_error, needs=["fresh_focus", "no_focus_error"])
-@ensure(writing.the_result_is_0_without_repairs)
+@ensure(reference.the_result_is_0_without_repairs)
 @operation
 async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
     """Lock and reference the cluster and its chains, then resolve it (L327-377).
@@ -169,8 +180,8 @@ async def lock(on: Runner, cluster: Cluster | None, how: int) -> int:
 @require(rules.is_locked, "a locked cluster")
 @require(rules.is_referenced, "a referenced cluster")
 @snapshot(life_cycle.refs, name="refs")
-@ensure(rules.is_not_locked, "the cluster is unlocked")
-@ensure(rules.an_unlocked_cluster_has_no_focus)
+@ensure(effects.the_cluster_is_unlocked)
+@ensure(effects.an_unlocked_cluster_has_no_focus)
 @ensure(rules.access_needs_a_focus, "no access is left", needs=["cleared_access"])
 @ensure(life_cycle.one_reference_is_released)
 @operation

@@ -7,6 +7,7 @@ from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
     SEQUENTIAL,
+    ensure_ideally,
     lock_order_contracts,
     mark_contracts,
     operation,
@@ -30,21 +31,30 @@ from hammer2_cluster.original.searches import (
     search_members,
 )
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import lock_order, marks
+from hammer2_spec.original.effects import life_cycle as life_cycle_effects
+from hammer2_spec.original.effects import lock_order, marks, reference, searches
 from hammer2_spec.original.effects import lookups as effects
+from hammer2_spec.original.effects import parent as parent_effects
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import ClusterFlag, Lookup, Resolve
 
 
-@mark_contracts(marks.no_node_gains_or_loses_a_mark, derives=True)
+@mark_contracts(reference.no_node_gains_or_loses_a_mark, derives=True)
 @ensure(lock_order.the_copies_of_an_element_are_locked_in_slot_order, needs=IDEAL, costly=True)
-@ensure(effects.the_result_is_that_of_a_lock, needs=IDEAL, costly=True)
+@ensure_ideally(
+    effects.the_result_is_null_exactly_if_the_members_cannot_serve,
+    effects.the_result_is_resolved,
+    effects.success_gives_the_parent_no_error,
+    reference.a_failure_gives_the_parent_the_error_of_a_vote,
+)
 @ensure(effects.each_member_is_loaded_and_locked_in_the_requested_mode, costly=True)
 @ensure(effects.the_result_has_the_members_of_the_parent, needs=SEQUENTIAL)
-@ensure(effects.the_result_is_a_new_locked_cluster_or_the_parent_has_an_error)
-@ensure(effects.the_result_has_an_error_or_a_sound_focus, needs=["no_focus_error"])
-@ensure(effects.a_result_with_hard_access_has_a_quorum_at_its_focus, needs=["sound_votes", "honest_access"])
-@ensure(effects.a_parent_with_a_sound_majority_is_served, needs=MAJORITY + SEQUENTIAL)
+@ensure(life_cycle_effects.the_result_is_locked)
+@ensure(effects.the_result_is_a_new_cluster_of_the_same_pfs)
+@ensure(effects.a_failure_gives_the_parent_an_error)
+@ensure(reference.the_result_has_an_error_or_a_sound_focus, needs=["no_focus_error"])
+@ensure(reference.a_result_with_hard_access_has_a_quorum_at_its_focus, needs=["sound_votes", "honest_access"])
+@ensure(reference.a_parent_with_a_sound_majority_is_served, needs=MAJORITY + SEQUENTIAL)
 @operation
 async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluster | None:
     """Return a separately locked cluster of the parent's chains, shared if flags has LOOKUP_SHARED (L757-785).
@@ -80,8 +90,7 @@ async def lookup_init(on: Runner, cparent: Cluster | None, flags: int) -> Cluste
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @require(lambda cparent: rules.is_referenced(cparent), "a referenced parent")
 @snapshot(lambda cparent: cparent.refs, name="refs")
-@ensure(lambda cparent: rules.is_not_locked(cparent), "the parent is unlocked")
-@ensure(lambda cparent, OLD: cparent.refs == OLD.refs - 1, "one reference is released")
+@ensure(effects.the_parent_is_unlocked_and_loses_one_reference)
 @operation
 async def lookup_done(on: Runner, cparent: Cluster | None) -> None:
     """Release the result of lookup_init, which may be NULL (L787-792).
@@ -97,8 +106,6 @@ async def lookup_done(on: Runner, cparent: Cluster | None) -> None:
 
 
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
-@ensure(effects.key_next_skips_no_element_of_any_member, needs=IDEAL, costly=True)
-@ensure(effects.the_result_is_the_least_agreed_element_in_the_range, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.an_element_is_a_new_cluster_that_is_locked_unless_nolock, costly=True)
 @search_contracts("outvoted_members")
 @operation
@@ -149,9 +156,8 @@ async def lookup(
 
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @require(rules.has_or_has_lost_members, "a cluster with a member")
-@ensure(effects.key_next_skips_no_element_of_any_member, needs=IDEAL, costly=True)
-@ensure(effects.the_result_is_the_least_agreed_element_in_the_range, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.the_cluster_is_reused_or_released, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.the_end_of_a_scan_releases_the_cluster, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.a_scan_goes_on_in_the_same_cluster, needs=ALL_REPAIRS, costly=True)
 @search_contracts("outvoted_members", "emptied_slot")
 @operation
 async def next(  # noqa: A001 - the original's name
@@ -227,18 +233,31 @@ async def _resolve_or_drop(on: Runner, cparent: Cluster, cluster: Cluster, match
 
 
 @require(rules.is_locked, "a locked cluster")
-@snapshot(effects.deciding_foci, name="focus_slots", needs=IDEAL, costly=True)
+@snapshot(searches.deciding_foci, name="focus_slots", needs=IDEAL, costly=True)
 @lock_order_contracts()
-@mark_contracts(marks.no_node_gains_or_loses_a_mark, marks.the_synced_flags_of_the_parent_count_the_marks, derives=True)
-@ensure(effects.the_child_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
-@ensure(effects.the_parent_is_the_agreed_directory, needs=IDEAL, costly=True)
-@ensure(effects.the_parent_is_a_new_cluster_of_the_pfs_or_of_super_roots, needs=IDEAL, costly=True)
-@ensure(effects.each_slot_holds_the_parent_of_its_member, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.parent_and_child_are_loaded_and_locked_exclusively, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.no_child_is_held_while_the_first_parent_is_locked, needs=IDEAL, costly=True)
-@ensure(effects.the_focus_of_the_parent_is_none_or_a_member, needs=["fresh_focus"])
-@ensure(effects.a_readable_parent_has_a_quorum_at_its_focus, needs=QUORUM + SEQUENTIAL)
-@ensure(lambda result: rules.is_locked(result), "the parent is locked")
+@mark_contracts(
+    reference.no_node_gains_or_loses_a_mark, marks.the_synced_flags_of_the_parent_count_the_marks, derives=True
+)
+@ensure_ideally(
+    parent_effects.a_parent_without_an_agreed_directory_is_refused,
+    parent_effects.exactly_the_members_in_another_directory_leave_the_child,
+    parent_effects.an_agreed_parent_has_a_slot_for_each_remaining_member,
+    parent_effects.the_parent_has_the_pfs_of_the_child_or_none,
+    parent_effects.an_agreed_parent_is_resolved,
+    parent_effects.the_parent_follows_the_focus_of_the_child,
+    parent_effects.the_child_is_resolved,
+    parent_effects.the_child_keeps_its_focus,
+    parent_effects.the_parent_has_one_reference,
+    parent_effects.ddflag_of_the_parent_is_0_or_marks_inodes,
+    reference.a_cluster_with_an_error_has_the_verdict_of_a_vote,
+    reference.a_result_with_an_error_has_the_verdict_of_a_vote,
+)
+@ensure(parent_effects.each_slot_holds_the_parent_of_its_member, needs=ALL_REPAIRS, costly=True)
+@ensure(parent_effects.parent_and_child_are_loaded_and_locked_exclusively, needs=ALL_REPAIRS, costly=True)
+@ensure(parent_effects.no_child_is_held_while_the_first_parent_is_locked, needs=IDEAL, costly=True)
+@ensure(reference.the_focus_of_the_parent_is_none_or_a_member, needs=["fresh_focus"])
+@ensure(reference.a_readable_parent_has_a_quorum_at_its_focus, needs=QUORUM + SEQUENTIAL)
+@ensure(life_cycle_effects.the_result_is_locked)
 @quorum_contracts("rechecked_child")
 @operation
 async def parent(on: Runner, cluster: Cluster | None) -> Cluster:

@@ -8,7 +8,10 @@ from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
     IDEAL_MARKS,
+    ensure_ideally,
+    member_contracts,
     operation,
+    parent_contracts,
     quorum_contracts,
     write_contracts,
     write_mark_contracts,
@@ -21,8 +24,7 @@ from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.writes import begin_copy, begin_write, begin_write_under, end_write, write_members
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.effects import marks, writing
+from hammer2_spec.original.effects import marks, reference, writing
 from hammer2_spec.original.effects import modifying as effects
 from hammer2_spec.original.quorum_rules import ACCEPTANCE, QUORUM
 from hammer2_spec.original.semantics import Semantics
@@ -48,11 +50,10 @@ TABLE = slice(INODE_U, INODE_U + EMBEDDED_BYTES)
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
-@ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
-@ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL_MARKS, costly=True)
+@ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
+@parent_contracts(IDEAL_MARKS)
 @ensure(effects.each_writable_member_has_the_new_size, needs=ALL_REPAIRS, costly=True)
-@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
-@ensure(effects.success_leaves_the_focus_modified, needs=[*QUORUM, "rechecked_write"])
+@ensure(reference.success_leaves_the_focus_modified, needs=[*QUORUM, "rechecked_write"])
 @write_contracts("rechecked_write")
 @operation
 async def resize(
@@ -97,18 +98,21 @@ async def resize(
 
 
 @require(rules.is_locked, "a locked cluster")
-@snapshot(quorum_rules.rejected_members, name="rejected")
 @snapshot(effects.inode_flags, name="inode_flags")
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
-@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
-@ensure(writing.the_cluster_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
-@ensure(effects.there_is_a_result_exactly_if_the_cluster_is_modified, needs=IDEAL, costly=True)
-@ensure(effects.success_repoints_the_inode_and_dirties_its_vnode, costly=True)
+@ensure_ideally(
+    writing.every_writable_member_is_tried,
+    effects.each_writable_member_is_modified,
+    effects.the_result_is_the_data_of_the_focus_exactly_on_success,
+)
+@member_contracts()
+@ensure(effects.success_dirties_the_vnode, costly=True)
+@ensure(effects.only_success_repoints_the_inode, costly=True)
 @ensure(effects.success_marks_the_inode)
-@ensure(effects.a_result_is_ready_for_editing, needs=[*QUORUM, "rechecked_write"])
+@ensure(reference.a_result_is_ready_for_editing, needs=[*QUORUM, "rechecked_write"])
 @ensure(lambda cluster, result: result is None or result is cluster.focus, "the result is the focus, or None")
-@ensure(quorum_rules.only_accepted_members_are_written, needs=ACCEPTANCE)
+@ensure(writing.only_accepted_members_are_written, needs=ACCEPTANCE)
 @quorum_contracts("rechecked_write")
 @operation
 async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags: int) -> Chain | None:
@@ -141,10 +145,9 @@ async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags
 @require(rules.is_locked, "a locked cluster")
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
-@ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
+@ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
 @ensure(effects.each_writable_member_is_modified, needs=ALL_REPAIRS, costly=True)
-@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
-@ensure(effects.success_leaves_the_focus_ready_for_editing, needs=[*QUORUM, "rechecked_write"])
+@ensure(reference.success_leaves_the_focus_ready_for_editing, needs=[*QUORUM, "rechecked_write"])
 @write_contracts("rechecked_write")
 @operation
 async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
@@ -182,11 +185,15 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
 @require(rules.the_focus_can_be_written, "a cluster whose focus is modified, loaded and free of errors")
 @snapshot(effects.blocks, name="blocks", needs=ALL_REPAIRS, costly=True)
 @snapshot(effects.editable_members, name="able", needs=IDEAL, costly=True)
+@snapshot(effects.members_without_data, name="unloaded", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_edit_are_marked)
 @ensure(marks.a_super_root_without_data_for_the_edit_is_flagged, needs=IDEAL_MARKS, costly=True)
-@ensure(writing.a_write_fails_exactly_if_it_loses_its_access, needs=IDEAL, costly=True)
+@ensure_ideally(
+    effects.every_member_that_can_take_the_edit_gets_it,
+    writing.a_write_fails_exactly_if_it_loses_its_access,
+    reference.a_member_without_data_gets_an_error,
+)
 @ensure(effects.each_writable_member_has_the_edit_but_its_own_block_table_and_identity, needs=ALL_REPAIRS, costly=True)
-@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
 @write_contracts("tolerant_modsync")
 @operation
 async def modsync(on: Runner, cluster: Cluster | None) -> int:

@@ -9,6 +9,8 @@ from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
     SEQUENTIAL,
+    ensure_ideally,
+    error_contracts,
     lock_order_contracts,
     mark_contracts,
     operation,
@@ -33,9 +35,9 @@ from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import detach
 from hammer2_cluster.original.writes import begin_snapshot, end_write, write_members
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import marks
+from hammer2_spec.original.effects import marks, reference
 from hammer2_spec.original.effects import snapshot as effects
-from hammer2_spec.original.effects.lookups import deciding_foci
+from hammer2_spec.original.effects.searches import deciding_foci
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import BrefFlag, Delete, Error, Insert, OpFlag, PfsSubtype, PfsType
 
@@ -62,19 +64,30 @@ class Ids(NamedTuple):
 @capture(effects.writable_roots, name="able", needs=IDEAL, costly=True)
 @capture(lambda on, ocluster: deciding_foci(on, ocluster), name="focus_slots", needs=IDEAL, costly=True)
 @lock_order_contracts()
-@mark_contracts(marks.no_node_gains_or_loses_a_mark, marks.a_super_root_that_an_undo_damages_is_flagged)
-@ensure(effects.the_source_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
-@ensure(effects.each_new_inode_is_unlocked, needs=IDEAL, costly=True)
-@ensure(effects.each_snapshot_is_modified_and_keeps_its_other_flags, needs=IDEAL, costly=True)
+@mark_contracts(reference.no_node_gains_or_loses_a_mark, marks.a_super_root_that_an_undo_damages_is_flagged)
+@error_contracts()
+@ensure_ideally(
+    effects.each_snapshot_is_modified,
+    effects.each_snapshot_keeps_its_other_flags,
+    effects.each_new_inode_is_unlocked,
+    effects.the_source_is_resolved,
+    effects.the_source_keeps_its_focus,
+    reference.a_cluster_with_an_error_has_the_verdict_of_a_vote,
+)
 @ensure(effects.each_snapshot_has_the_content_and_tid_of_its_own_node, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.each_snapshot_is_the_root_of_a_master_pfs_of_that_name, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_snapshot_is_the_root_of_a_master_pfs, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_inode_is_created_as_a_root_of_that_name, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.all_snapshots_share_two_new_ids, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.exactly_the_writable_members_have_a_flushed_snapshot, needs=IDEAL, costly=True)
-@ensure(effects.a_failed_snapshot_is_destroyed, needs=IDEAL, costly=True)
-@ensure(effects.a_snapshot_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
-@ensure(effects.hard_access_has_a_quorum_at_the_focus, needs=[*QUORUM, *SEQUENTIAL, "whole_snapshot"])
-@ensure(effects.a_sound_majority_is_served, needs=[*MAJORITY, *SEQUENTIAL, "whole_snapshot"])
-@ensure(effects.success_leaves_write_access, needs=["whole_snapshot"])
+@ensure_ideally(
+    effects.a_snapshot_fails_only_if_too_few_members_take_it,
+    effects.a_snapshot_succeeds_only_if_enough_members_take_it,
+    effects.every_writable_member_has_a_flushed_snapshot,
+    effects.only_writable_members_have_a_snapshot,
+    effects.a_failed_snapshot_is_destroyed,
+)
+@ensure(reference.a_source_with_hard_access_has_a_quorum_at_its_focus, needs=[*QUORUM, *SEQUENTIAL, "whole_snapshot"])
+@ensure(reference.a_source_with_a_sound_majority_is_served, needs=[*MAJORITY, *SEQUENTIAL, "whole_snapshot"])
+@ensure(reference.success_leaves_the_source_writable, needs=["whole_snapshot"])
 @operation
 async def snapshot(on: Runner, ocluster: Cluster | None, name: str) -> int:
     """Create a PFS under the super-root with the cluster's flushed contents (L1095-1203). Return an Error.

@@ -9,7 +9,9 @@ from hammer2_cluster.original.contracts import (
     ALL_REPAIRS,
     IDEAL,
     MARKS,
+    ensure_ideally,
     operation,
+    parent_contracts,
     write_contracts,
     write_mark_contracts,
 )
@@ -29,8 +31,7 @@ from hammer2_cluster.original.writes import (
     write_members,
 )
 from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.effects import marks, writing
+from hammer2_spec.original.effects import marks, reference, writing
 from hammer2_spec.original.effects import topology as effects
 from hammer2_spec.original.quorum_rules import ACCEPTANCE, MAJORITY, QUORUM
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Delete, Error
@@ -53,21 +54,31 @@ def _cluster_to_create(
 
 
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
-@snapshot(quorum_rules.rejected_children, name="rejected")
+@snapshot(writing.rejected_children, name="rejected")
 @snapshot(effects.writable_parents, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_differ_after_a_creation_are_marked)
-@ensure(effects.the_element_is_resolved_and_follows_the_focus_of_the_parent, needs=IDEAL, costly=True)
-@ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
+@ensure_ideally(
+    effects.a_created_element_is_resolved,
+    effects.a_created_element_follows_the_focus_of_the_parent,
+    reference.a_cluster_with_an_error_has_the_verdict_of_a_vote,
+)
+@parent_contracts()
 @ensure(effects.each_writable_member_is_under_the_parent_at_the_key, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.each_writable_member_is_created_as_requested, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.the_result_is_the_supplied_cluster_or_a_new_locked_one, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.a_writable_parent_stays_exactly_if_it_takes_the_element, needs=IDEAL, costly=True)
-@ensure(effects.a_creation_fails_only_if_too_few_members_take_it, needs=IDEAL, costly=True)
-@ensure(effects.a_failed_creation_is_undone, needs=IDEAL, costly=True)
-@ensure(effects.an_element_with_hard_access_has_a_quorum_at_its_focus, needs=QUORUM)
-@ensure(effects.an_element_with_a_sound_majority_is_served, needs=MAJORITY)
-@ensure(effects.only_accepted_members_are_written, needs=ACCEPTANCE)
-@ensure(effects.success_marks_every_node_without_the_element, needs=MARKS)
+@ensure(effects.a_new_element_is_locked_and_belongs_to_the_pfs_of_the_parent, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.only_success_returns_a_new_cluster, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.a_supplied_cluster_is_returned, needs=ALL_REPAIRS, costly=True)
+@ensure_ideally(
+    effects.every_writable_parent_is_tried,
+    effects.a_failed_creation_is_undone,
+    effects.a_creation_fails_only_if_too_few_members_take_it,
+    effects.a_parent_that_has_not_failed_stays,
+    effects.a_parent_that_has_failed_loses_its_vote,
+)
+@ensure(reference.a_result_with_hard_access_has_a_quorum_at_its_focus, needs=QUORUM)
+@ensure(reference.a_result_with_a_sound_majority_is_served, needs=MAJORITY)
+@ensure(effects.only_accepted_members_get_the_element, needs=ACCEPTANCE)
+@ensure(reference.success_marks_every_node_without_the_element, needs=MARKS)
 @ensure(effects.success_gives_a_writable_element, needs=["reported_create"])
 @operation
 async def create(
@@ -138,11 +149,10 @@ async def create(
 @snapshot(effects.keys, name="keys", needs=ALL_REPAIRS, costly=True)
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
-@ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
+@ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
 @ensure(effects.each_writable_member_is_under_the_parent_at_the_new_key, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.a_member_that_fails_leaves_the_parent_too, needs=IDEAL, costly=True)
-@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
-@ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
+@parent_contracts()
 @write_contracts("reported_rename")
 @operation
 async def rename(
@@ -187,11 +197,10 @@ async def rename(
 @require(rules.is_locked, "a locked cluster")
 @snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
-@ensure(writing.a_write_fails_exactly_if_too_few_members_take_it, needs=IDEAL, costly=True)
+@ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
 @ensure(effects.each_writable_member_is_deleted, needs=ALL_REPAIRS, costly=True)
 @ensure(effects.only_writable_children_of_the_parent_are_deleted, needs=IDEAL, costly=True)
-@ensure(writing.a_writable_member_leaves_only_if_it_fails, needs=IDEAL, costly=True)
-@ensure(writing.the_parent_is_resolved_and_keeps_its_focus, needs=IDEAL, costly=True)
+@parent_contracts()
 @write_contracts("reported_delete")
 @operation
 async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, flags: int) -> int:

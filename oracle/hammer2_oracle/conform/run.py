@@ -29,6 +29,7 @@ from hammer2_oracle.conform.operation.by_contracts.checker import (
 from hammer2_oracle.conform.operation.case import ModelledCase
 from hammer2_oracle.conform.operation.checker import ContractJudgement, OperationJudgement, judge_performance
 from hammer2_oracle.conform.operation.counts import OperationCounts
+from hammer2_oracle.conform.operation.directed import directed_cases
 from hammer2_oracle.conform.operation.generation import cases_with_faults, fault_free_cases
 from hammer2_oracle.conform.output.report import AnyJudgement, Report
 from hammer2_oracle.conform.port.examination import BATCH, Examination, GivenUp
@@ -258,6 +259,9 @@ def _test_operations(examination: Examination, report: Report, plan: Plan, tell:
     implemented = report.introduction.implemented
     report.tally.begin("operations on good days")
     _perform_all(fault_free_cases(report.semantics, plan.programs, implemented), examination, report, tell)
+    if report.semantics in WITH_CONTRACTS and report.tally.bad == before:
+        report.tally.begin("operations in directed cases")
+        _perform_all(directed_cases(report.semantics, implemented), examination, report, tell)
     if plan.examples and report.tally.bad == before:
         report.tally.begin(f"operations on {plan.examples:,} random days")
         cases = cases_with_faults(report.semantics, plan.examples, plan.seed, implemented)
@@ -285,6 +289,8 @@ def _perform_all(
 
 def _all_cases(plan: Plan, semantics: Semantics, *operations: str) -> Iterator[ModelledCase]:
     yield from fault_free_cases(semantics, plan.programs, operations)
+    if semantics in WITH_CONTRACTS:
+        yield from directed_cases(semantics, operations)
     yield from cases_with_faults(semantics, plan.examples, plan.seed, operations)
 
 

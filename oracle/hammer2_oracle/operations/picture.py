@@ -1,12 +1,25 @@
 """Draw clusters and chains as text, one per line. A star marks the focus."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from enum import IntEnum
 from typing import Final
 
-from hammer2_cluster.original.objects import Chain, Cluster
+from hammer2_cluster.original.modifying import INODE_OP_FLAGS
+from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, Lookup, Modify, PfsType, Resolve, names_of
+from hammer2_spec.original.breach import flags_text
+from hammer2_spec.vocabulary import (
+    BrefFlag,
+    BrefType,
+    ChainFlag,
+    ClusterFlag,
+    Lookup,
+    Modify,
+    OpFlag,
+    PfsType,
+    Resolve,
+    names_of,
+)
 
 FLAGS_OF: Final[dict[str, type[IntEnum]]] = {
     "clusters": ClusterFlag,
@@ -24,7 +37,7 @@ def flag_names(owner: str, field: str, value: int) -> list[str]:
         mode = value & Resolve.MASK
         return [name_of(mode, Resolve).upper(), *names_of(value & ~Resolve.MASK, Resolve)]
     vocabulary = next((flags for word, flags in FLAGS_OF.items() if word in owner), None)
-    return names_of(value, vocabulary) if field == "flags" and vocabulary else []
+    return flags_text(value, vocabulary).split() if field == "flags" and vocabulary and value else []
 
 
 def name_of(number: int, vocabulary: type[IntEnum]) -> str:
@@ -63,7 +76,7 @@ def draw_chain(chain: Chain) -> str:
     return (
         f"chain {chain.id}: {name_of(bref.type, BrefType)} key {bref.key:#x}/{bref.keybits}, {chain.bytes} bytes, "
         f"tid {bref.mirror_tid}, refs {chain.refs}, locks {chain.locks}, error {chain.error}, "
-        f"{' '.join(names_of(chain.flags, ChainFlag)) or 'no flags'}, "
+        f"{flags_text(chain.flags, ChainFlag) if chain.flags else 'no flags'}, "
         f"{'no data' if chain.data is None else 'data'}, parent {None if chain.parent is None else chain.parent.id}"
     )
 
@@ -73,3 +86,31 @@ def draw(clusters: Iterable[Cluster]) -> list[str]:
     clusters = list(clusters)
     chains = {item.chain.id: item.chain for cluster in clusters for item in cluster.array if item.chain is not None}
     return [draw_cluster(cluster) for cluster in clusters] + [draw_chain(chains[n]) for n in sorted(chains)]
+
+
+def draw_with_ancestors(clusters: Mapping[str, Cluster], chains: Iterable[Chain] = ()) -> list[str]:
+    """Draw all that a contract reads: the clusters under their names, their PFSs, and each chain up to its root."""
+    lines = [f"{name} = {draw_cluster(cluster)}; ddflag {cluster.ddflag}" for name, cluster in clusters.items()]
+    lines += dict.fromkeys(_draw_pfs(cluster.pmp) for cluster in clusters.values() if cluster.pmp)
+    drawn: set[Chain] = set()
+    for member in (*chains, *(item.chain for cluster in clusters.values() for item in cluster.array)):
+        chain = member
+        while chain is not None and chain not in drawn:
+            drawn.add(chain)
+            chain = chain.parent
+    return lines + [_draw_chain_in_full(chain) for chain in sorted(drawn, key=lambda chain: chain.id)]
+
+
+def _draw_pfs(pfs: Pfs) -> str:
+    roles = ", ".join(f"{slot} {name_of(role, PfsType)}" for slot, role in enumerate(pfs.pfs_types) if role)
+    return f"PFS {pfs.id}: pfs_nmasters {pfs.pfs_nmasters}, nodes {roles}"
+
+
+def _draw_chain_in_full(chain: Chain) -> str:
+    parts = [draw_chain(chain), f"node {chain.hmp}", f"PFS {chain.pmp and chain.pmp.id}"]
+    if chain.bref.flags & BrefFlag.PFSROOT:
+        parts.append("bflags PFSROOT")
+    op_flags = chain.data[INODE_OP_FLAGS] if chain.data and chain.bref.type == BrefType.INODE else 0
+    if op_flags & (OpFlag.DIRECTDATA | OpFlag.PFSROOT):
+        parts.append(f"op_flags {flags_text(op_flags, OpFlag)}")
+    return ", ".join(parts)

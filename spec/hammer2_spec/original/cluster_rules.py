@@ -41,6 +41,8 @@ class ChainView(Protocol):
     """The fields of a chain that the invariants read."""
 
     @property
+    def id(self) -> int: ...
+    @property
     def bref(self) -> BlockrefView: ...
     @property
     def bytes(self) -> int: ...
@@ -85,6 +87,8 @@ class PfsView(Protocol):
 class ClusterView(Protocol):
     """The fields of a cluster that the invariants read."""
 
+    @property
+    def id(self) -> int: ...
     @property
     def refs(self) -> int: ...
     @property

@@ -6,7 +6,7 @@ the implementation takes part, so a wrong vote cannot confirm itself. A member w
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Final, Protocol
+from typing import Final
 
 from hammer2_spec.original.cluster_rules import (
     ChainView,
@@ -29,7 +29,6 @@ from hammer2_spec.vocabulary import (
     CLUSTER_WROK,
     CLUSTER_ZFLAGS,
     BrefType,
-    ChainFlag,
     ClusterFlag,
     Error,
     PfsType,
@@ -103,16 +102,12 @@ def is_resolved(on: RunnerView, cluster: ClusterView, follows: int | None = None
     _, focus, error, flags = specified_verdict(on, cluster, follows)
     if (cluster.error, cluster.flags & CLUSTER_ZFLAGS) != (error, flags):
         return False
-    return _focus_of(cluster) == focus or _focus_of(cluster) in permitted_foci(on, cluster, follows)
+    return focus_slot_of(cluster) == focus or focus_slot_of(cluster) in permitted_foci(on, cluster, follows)
 
 
 def permitted_foci(on: RunnerView, cluster: ClusterView, follows: int | None) -> list[int | None]:
     """Return ``follows`` if that slot can serve, or else all with the type, tid and error of the specified focus."""
-    _, focus, error, _ = specified_verdict(on, cluster, follows)
-    if focus is None or (focus == follows and not error):
-        return [focus]
-    members = _members_of(on, cluster)
-    return [slot for slot, member in enumerate(members) if member == members[focus]]
+    return _permitted_foci(_members_of(on, cluster), _masters_of(on, cluster), follows)
 
 
 def specified_verdict(on: RunnerView, cluster: ClusterView, follows: int | None = None) -> Verdict:
@@ -190,65 +185,16 @@ def readable_among(
     flags: int | None = None,
 ) -> set[int]:
     """Return the readable slots if the cluster had these chains, with errors in ``failed``. No flags: after a vote."""
-    damaged = [slot for slot, chain in chains.items() if is_damaged(on.semantics, chain)]
-    unsound = {*failed, *damaged, *marked_slots(on.semantics, cluster)}
-    members = tuple(
-        (type_in(cluster, slot), voting_tid(on, chains[slot]), int(slot in unsound)) if slot in chains else None
-        for slot in range(cluster.nchains)
-    )
-    masters = _masters_of(on, cluster)
+    members, masters = _members_among(on, cluster, chains, failed), _masters_of(on, cluster)
     access = CLUSTER_RDOK & (_specified(members, masters, None).flags if flags is None else flags)
     return {slot for slot in _trusted_slots(members, masters) if access & _GRANTS[type_in(cluster, slot)]}
 
 
-# ---- writes
-
-
-class Rejected(Protocol):
-    """The snapshot of a write."""
-
-    @property
-    def rejected(self) -> dict[int, object]:
-        """The result of ``rejected_members`` or ``rejected_children`` at its start."""
-
-
-def rejected_members(on: RunnerView, cluster: ClusterView) -> dict[int, object]:
-    """Return the state of each member that must not be written, by slot."""
-    return {slot: _written_state(cluster.array[slot].chain) for slot in _rejected_slots(on, cluster)}
-
-
-def rejected_children(on: RunnerView, cparent: ClusterView, supplied: ClusterView | None) -> dict[int, object]:
-    """Return the state of an element in each slot where it must not be created or attached."""
-    if supplied is None:
-        return dict.fromkeys(_rejected_slots(on, cparent))
-    slots = _rejected_slots(on, cparent) + _rejected_slots(on, supplied)
-    return {slot: _written_state(supplied.array[slot].chain) for slot in slots if not supplied.array[slot].owes}
-
-
-def only_accepted_members_are_written(cluster: ClusterView, OLD: Rejected) -> bool:
-    """The members in ``OLD.rejected`` still have that state. The lock no longer protects one that is leaving."""
-    for slot, state in OLD.rejected.items():
-        item = cluster.array[slot]
-        if item.chain is not None and not item.owes and _written_state(item.chain) != state:
-            return False
-    return True
-
-
-def _rejected_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
-    accepted = slots_with(on, cluster, CLUSTER_WROK)
-    items = cluster.array[: cluster.nchains]
-    if not accepted and any(item.owes for item in items):
-        return []  # the pending replies may still complete a quorum
-    return [slot for slot, item in enumerate(items) if slot not in accepted and item.chain and not item.owes]
-
-
-def _written_state(chain: ChainView | None) -> object:
-    """Return the parts of a chain that a write changes."""
-    if chain is None:
-        return None
-    flags = chain.flags & (ChainFlag.MODIFIED | ChainFlag.DELETED)
-    data = None if chain.data is None else chain.data.copy()
-    return flags, chain.parent, chain.bref.key, chain.bref.methods, chain.bytes, data
+def foci_among(
+    on: RunnerView, cluster: ClusterView, chains: Mapping[int, ChainView], failed: Collection[int], follows: int | None
+) -> list[int | None]:
+    """Return ``permitted_foci`` if the cluster had these chains, with errors in ``failed``."""
+    return _permitted_foci(_members_among(on, cluster, chains, failed), _masters_of(on, cluster), follows)
 
 
 # ---- reading a cluster
@@ -263,7 +209,7 @@ _Property = Callable[[Configuration, Verdict], bool]
 
 def _satisfies(on: RunnerView, cluster: ClusterView, *required: _Property) -> bool:
     """Apply properties to a cluster's members, and to its present focus, error and access flags."""
-    verdict = _focus_of(cluster), cluster.error, cluster.flags & _ACCESS
+    verdict = focus_slot_of(cluster), cluster.error, cluster.flags & _ACCESS
     return _all_hold(required, _members_of(on, cluster), _masters_of(on, cluster), verdict)
 
 
@@ -297,6 +243,24 @@ def _specified(members: _Members, masters: int | None, follows: int | None) -> V
     return Verdict(outcome, focus, error, flags)
 
 
+def _permitted_foci(members: _Members, masters: int | None, follows: int | None) -> list[int | None]:
+    _, focus, error, _ = _specified(members, masters, follows)
+    if focus is None or (focus == follows and not error):
+        return [focus]
+    return [slot for slot, member in enumerate(members) if member == members[focus]]
+
+
+def _members_among(
+    on: RunnerView, cluster: ClusterView, chains: Mapping[int, ChainView], failed: Collection[int]
+) -> _Members:
+    damaged = [slot for slot, chain in chains.items() if is_damaged(on.semantics, chain)]
+    unsound = {*failed, *damaged, *marked_slots(on.semantics, cluster)}
+    return tuple(
+        (type_in(cluster, slot), voting_tid(on, chains[slot]), int(slot in unsound)) if slot in chains else None
+        for slot in range(cluster.nchains)
+    )
+
+
 def _configuration(members: _Members, masters: int | None) -> Configuration:
     slots = tuple(ABSENT if member is None else Slot(True, *member) for member in members)
     return Configuration(slots, masters, None, 0)
@@ -322,7 +286,8 @@ def _members_of(on: RunnerView, cluster: ClusterView) -> _Members:
     return tuple(members)
 
 
-def _focus_of(cluster: ClusterView) -> int | None:
+def focus_slot_of(cluster: ClusterView) -> int | None:
+    """Return the slot of the focus, or FOREIGN if it is no member."""
     if cluster.focus is None:
         return None
     for slot in range(cluster.nchains):

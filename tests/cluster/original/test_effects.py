@@ -1,5 +1,6 @@
 """Each rule on an operation's effect fails for a bug, and the checkers evaluate the costly ones."""
 
+import re
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
@@ -24,10 +25,11 @@ from hammer2_proofs.original.operations.search import Script
 from hammer2_spec.original.effects.entry import Entry
 from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, SEED
 from hammer2_spec.vocabulary import PfsType
+from tests.support.paths import ROOT
 
 BUGS = read_bugs(Path(__file__).with_name("effect_bugs.toml"))
 PACKAGE = "hammer2_spec.original.effects."
-VOID = "writing.the_result_is_0_without_repairs"
+VOID = "reference.the_result_is_0_without_repairs"
 
 
 def name_of(contract):
@@ -56,17 +58,18 @@ def run(program, world, script, semantics=REPAIRED_2):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("rule", BUGS)
-def test_a_bug_breaks_its_rule(rule):
-    program, world, *answers = BUGS[rule].check.split("; ")
+@pytest.mark.parametrize("name", BUGS)
+def test_a_bug_breaks_its_rule(name):
+    rule = name.partition(" ")[0]
+    program, world, *answers = BUGS[name].check.split("; ")
     picks = list(map(int, answers))
-    is_about_marks = rule.startswith("marks.") or "marks_every_node" in rule
+    is_about_marks = rule.startswith("marks.") or (rule.startswith("reference.") and re.search("mark|damaged", rule))
     semantics = REPAIRED_3 if is_about_marks else REPAIRED_2  # the older rules must still apply to the store
     run(program, world, Script(picks), semantics)
     words = rule.partition(".")[2].replace("_", " ")
     with (
         only(rule),
-        BUGS[rule].injected(with_contracts=True),
+        BUGS[name].injected(with_contracts=True),
         pytest.raises(Violation, match=f"failed to ensure: {words}; violated after"),
     ):
         run(program, world, Script(picks), semantics)
@@ -87,7 +90,10 @@ def test_a_lost_lock_is_not_hidden_by_balanced_references():
 def test_every_operation_has_a_rule_on_its_effect_and_every_rule_has_a_bug():
     rules = [set(map(name_of, operation.__postconditions__)) - {None} for operation in OPERATIONS]
     assert all(rules)
-    assert set().union(*rules) == {*BUGS, VOID}
+    with_a_bug = {VOID, *(name.partition(" ")[0] for name in BUGS)}
+    assert with_a_bug <= set().union(*rules)
+    of_ports = read_bugs(ROOT / "tests/oracle/conform/operation/clause_bugs.toml")
+    assert {rule.partition(".")[2].replace("_", " ") for rule in set().union(*rules) - with_a_bug} <= of_ports.keys()
 
 
 LOCK_MODE = BUGS["locking.each_member_is_locked_in_the_requested_mode"]
@@ -146,13 +152,13 @@ def test_beside_a_super_root_exactly_the_masters_with_a_quorum_take_a_snapshot()
 
     assert snapshot({"node 2: inode_create": "no space"}) == snapshot({"node 2: load #3": "read error"}) == 0
     on_one = Edit("hammer2_cluster.original.writes:begin_snapshot", "writable(on, cluster, under=super_root)", "[0]")
-    with injected(on_one), pytest.raises(ViolationError, match="too few members take it"):
+    with injected(on_one), pytest.raises(ViolationError, match="every writable member has a flushed snapshot"):
         snapshot({})
-    rule = only("snapshot.exactly_the_writable_members_have_a_flushed_snapshot")
+    rule = only("snapshot.only_writable_members_have_a_snapshot")
     on_all = Edit(
         "hammer2_cluster.original.writes:begin_snapshot", "writable(on, cluster, under=super_root)", "range(4)"
     )
-    with rule, injected(on_all), pytest.raises(ViolationError, match="have a flushed snapshot"):
+    with rule, injected(on_all), pytest.raises(ViolationError, match="only writable members have a snapshot"):
         snapshot({})
 
 

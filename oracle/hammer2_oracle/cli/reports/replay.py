@@ -118,6 +118,7 @@ def _as_json(
                 "fate": replayed_case.fate.name.lower(),
                 "why": replayed_case.why or None,
                 "got": _got(replayed_case.judgement),
+                "clause": msgspec.to_builtins(getattr(replayed_case.judgement, "clause", None)),
                 "found": msgspec.to_builtins(replayed_case.divergence),
             }
             for replayed_case in replayed

@@ -2,7 +2,7 @@
 
 from hammer2_cluster.original import life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.original.objects import Cluster
-from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, needed
+from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, DeadEnd, needed
 from hammer2_oracle.conform.operation.calls import CALLS, Arguments
 from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults
 from hammer2_spec.original.cluster_rules import chains_of
@@ -165,3 +165,21 @@ def lock_below_damage(caller: Caller) -> Arguments:
     arguments = on_block_tables("lock", caller)
     caller.model.nodes[0].root.flags |= CHAIN_DAMAGED
     return arguments
+
+
+def after_a_refusal(operation: str, caller: Caller) -> Arguments:
+    """Pass a directory that a search has refused, because it has met blocks that cannot be read."""
+    parent = caller.directory()
+    element = caller.element(parent)
+    caller.answers.faults = Faults(0.6, ("one that cannot be read",))
+    caller.seek(parent, caller.one_of(*FREE_KEYS))
+    if not parent.error:
+        raise DeadEnd
+    arguments: dict[str, Arguments] = {
+        "load_async": (parent, lambda _: None, object()),
+        "lookup": (parent, caller.key_next(), *caller.key_range(), 0),
+        "next": (parent, element, caller.key_next(), *caller.key_range(), 0),
+        "create": (parent.pmp, parent, None, FREE_KEYS[0], 0, int(BrefType.INODE), INODE_BYTES, 0),
+        "delete": (parent, element, 0),
+    }
+    return arguments.get(operation, (parent, 0))

@@ -11,9 +11,10 @@ from msgspec import UNSET
 from hammer2_oracle.conform.operation.case import world_of
 from hammer2_oracle.conform.port.messages import OperationQuestion
 from hammer2_oracle.operations import record as records
-from hammer2_oracle.operations.picture import draw, draw_chain, flag_names, name_of
+from hammer2_oracle.operations.picture import draw, draw_chain, draw_with_ancestors, flag_names, name_of
 from hammer2_oracle.operations.recorded import RecordedWorld
-from hammer2_spec.vocabulary import ChainFlag, Error
+from hammer2_spec.original.breach import flags_text
+from hammer2_spec.vocabulary import ChainFlag, Error, InodeFlag
 
 
 def drawn_objects(question: OperationQuestion, field: str) -> list[str]:
@@ -23,6 +24,19 @@ def drawn_objects(question: OperationQuestion, field: str) -> list[str]:
     chains = [question.args.get("chain"), *_numbers_in(field, "chains")]
     lines = draw(cluster for number, cluster in world.clusters.items() if number in clusters)
     return [*dict.fromkeys([*lines, *(draw_chain(chain) for chain in world.chains if chain.id in chains)])]
+
+
+def drawn_arguments(question: OperationQuestion) -> list[str]:
+    """Draw all of the initial state that the contracts read."""
+    world, arguments = world_of(question.world), question.args
+    names = [name for name in ("cparent", "cluster") if arguments.get(name) is not None]
+    chains = [world.chains[arguments["chain"]]] if arguments.get("chain") is not None else []
+    lines = draw_with_ancestors({name: world.clusters[arguments[name]] for name in names}, chains)
+    if question.op == "modify_ip" and (inode := world.inode(arguments["ip"])):
+        lines.append(
+            f"ip = inode {inode.id}: flags {flags_text(inode.flags, InodeFlag)}, {'a' if inode.vp else 'no'} vnode"
+        )
+    return lines
 
 
 def _numbers_in(field: str, kind: str) -> list[int]:

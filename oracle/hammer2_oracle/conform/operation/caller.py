@@ -60,7 +60,10 @@ def _state_of(model: Model) -> ChainLayerState:
 class Caller:
     """Obtains clusters in the ways in which the filesystem does. Each method may raise DeadEnd."""
 
-    def __init__(self, world: World, semantics: Semantics, random: Random) -> None:
+    def __init__(
+        self, world: World, semantics: Semantics, random: Random, *, draws_as_with_marks: bool = False
+    ) -> None:
+        self._draws_for_marks: Final = semantics.marked_nodes or draws_as_with_marks
         self.random: Final = random
         self.semantics: Final = semantics
         self.answers: Final = Answers(random, has_marks=semantics.marked_nodes)
@@ -152,10 +155,11 @@ class Caller:
 
     def mark_a_node(self, probability: float, arguments: tuple[object, ...] = ()) -> None:
         """Sometimes mark a node without a vote, as a write through another cluster does. Prefer an argument's focus."""
-        if self.semantics.marked_nodes and self.model.pfs is not None and self.chance(probability):
+        if self._draws_for_marks and self.model.pfs is not None and self.chance(probability):
             foci = [cluster.slot_of(cluster.focus) for cluster in arguments if isinstance(cluster, Cluster)]
             slot = self.one_of(self.random.randrange(len(self.model.nodes)), *foci[-1:])
-            if slot is not None and self.model.types[slot] in (*votes.AT_THE_QUORUM, *votes.SOFT):
+            roles = (*votes.AT_THE_QUORUM, *votes.SOFT) if self.semantics.marked_nodes else ()
+            if slot is not None and self.model.types[slot] in roles:
                 self.model.pfs.behind.add(slot)
 
     # ---- clusters

@@ -7,10 +7,10 @@ port sends each call of the chain layer as a message, and ``Below`` answers it f
 import math
 import re
 from collections.abc import Iterator, Sequence
-from typing import Any, Final, NamedTuple, TypeAlias, cast
+from typing import Annotated, Any, Final, NamedTuple, TypeAlias, cast
 
 import msgspec
-from msgspec import UNSET, structs
+from msgspec import UNSET, Meta, structs
 
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.case import (
@@ -26,13 +26,24 @@ from hammer2_oracle.conform.operation.notices import Notices
 from hammer2_oracle.conform.operation.states import changes_in, compare_states, compare_values
 from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
-from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, OperationQuestion
+from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, Message, OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.picture import flag_names
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.original.semantics import Semantics
 
 OperationReply: TypeAlias = Done | Skipped | Failed | ProtocolError | Diverged
+
+
+class BrokenClause(Message):
+    """The clause that a port breaks."""
+
+    name: str
+    subject: Annotated[str, Meta(description="the field or the call that is wrong")]
+    found: str
+    allowed: Annotated[str, Meta(description="the allowed values, and the reason for them")]
+    text: Annotated[str, Meta(description="the whole rule, with its exceptions")]
+    entry: Annotated[str, Meta(description="its place in the manual")]
 
 
 class OperationJudgement(NamedTuple):
@@ -54,6 +65,9 @@ class OperationJudgement(NamedTuple):
     """The port's own calls with their effects, if the model has answered them."""
     ending: Sequence[str] = ()
     """The lines that describe how such a run has ended."""
+    clause: BrokenClause | None = None
+    in_the_reference: Sequence[str] | None = None
+    """The parts in which the reference's answer differs from that run's, if the run has an answer."""
 
     @property
     def is_real(self) -> bool:
@@ -73,7 +87,7 @@ class OperationJudgement(NamedTuple):
 
 
 class ContractJudgement(OperationJudgement):
-    """The result of a case under the contracts. ``field`` is the first broken rule, and ``got`` says more about it."""
+    """The result of a case under the contracts. ``field`` is the broken clause, and ``got`` says how."""
 
     @property
     def case(self) -> ModelledCase:

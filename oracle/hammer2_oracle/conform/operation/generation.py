@@ -1,4 +1,4 @@
-"""Test cases for operations: fixed ones in small worlds without faults, then random ones with faults.
+"""Test cases for operations: fixed ones in small worlds without faults, and random ones with faults.
 
 A *world* is the set of nodes on which a ``Caller`` runs. Each run ends in one recorded call, which is the test case.
 Operations and worlds take turns, so a smaller budget thins out all of them alike. Each operation has its own random
@@ -46,6 +46,8 @@ class Setting(NamedTuple):
     """With marked_nodes, the chance that a node is marked just before the call. Half as many start with a mark."""
     arguments: Callable[[Caller], Arguments] | None = None
     """Takes the place of the operation's usual steps."""
+    draws_as_with_marks: bool = False
+    """Whether a run without marked_nodes draws the same random numbers, and so reaches much the same case."""
 
 
 THREE_MASTERS: Final = WORLDS["three masters"]
@@ -171,7 +173,7 @@ def random_cases(
             yield from islice(stream, ceil((example + 1) * weight) - ceil(example * weight))
         for setting in rare[example % RARE_PERIOD :: RARE_PERIOD]:
             if setting.operation in operations:
-                yield from _if_defined(setting, semantics, Random(f"{seed} {example} {setting.operation}"))  # noqa: S311 - not a secret
+                yield from if_defined(setting, semantics, Random(f"{seed} {example} {setting.operation}"))  # noqa: S311 - not a secret
 
 
 def cases_with_faults(
@@ -192,11 +194,21 @@ def _cases_beside_a_slave(
         if setting.operation in operations:
             for example in range(ceil(examples / SLAVE_PERIOD)):
                 random = Random(f"{seed} {example} {number}")  # noqa: S311 - not a secret
-                specs = [*setting.world.specs]
-                specs.insert(random.randint(0, len(specs)), replace(specs[0], type=PfsType.SLAVE))
-                yield from _if_defined(
-                    setting._replace(world=World(tuple(specs), setting.world.nmasters)), semantics, random
-                )
+                yield from if_defined(with_a_slave(setting, random), semantics, random)
+
+
+def with_a_slave(setting: Setting, random: Random) -> Setting:
+    """Add a slave in a random slot."""
+    specs = [*setting.world.specs]
+    specs.insert(random.randint(0, len(specs)), replace(specs[0], type=PfsType.SLAVE))
+    return setting._replace(world=World(tuple(specs), setting.world.nmasters))
+
+
+def random_setting(name: str, random: Random) -> Setting:
+    """Draw a world, and the faults before and during a call."""
+    return Setting(
+        name, random_world(random), random.choice(BEFORE_THE_CALL), random.choice(DURING_THE_CALL), SOME_MARKS
+    )
 
 
 def _cases_of(name: str, semantics: Semantics, seed: int) -> Iterator[ModelledCase]:
@@ -204,13 +216,12 @@ def _cases_of(name: str, semantics: Semantics, seed: int) -> Iterator[ModelledCa
     attempts = 0
     while attempts < MAX_ATTEMPTS:
         attempts += 1
-        setting = Setting(name, random_world(random), random.choice(BEFORE_THE_CALL), random.choice(DURING_THE_CALL))
-        for case in _if_defined(setting._replace(marks=SOME_MARKS), semantics, random):
+        for case in if_defined(random_setting(name, random), semantics, random):
             attempts = 0
             yield case
 
 
-def _if_defined(setting: Setting, semantics: Semantics, random: Random) -> Iterator[ModelledCase]:
+def if_defined(setting: Setting, semantics: Semantics, random: Random) -> Iterator[ModelledCase]:
     """Yield the case of a run, unless it has none or the original asserts in it, so that no answer could fail."""
     with suppress(DeadEnd):
         case = _case(setting, semantics, random)
@@ -220,7 +231,7 @@ def _if_defined(setting: Setting, semantics: Semantics, random: Random) -> Itera
 
 def _case(setting: Setting, semantics: Semantics, random: Random) -> ModelledCase:
     call = CALLS[setting.operation]
-    caller = Caller(setting.world, semantics, random)
+    caller = Caller(setting.world, semantics, random, draws_as_with_marks=setting.draws_as_with_marks)
     caller.answers.faults = setting.before
     caller.mark_a_node(setting.marks / 2)
     arguments = (setting.arguments or call.arguments)(caller)

@@ -92,7 +92,7 @@ class Notices:
         """Compare the notices with those of the reference, after all else has agreed. Raise Diverged."""
         if case.asserts or not self.has_any:
             return
-        expected = _predicted(case, semantics)
+        expected = predicted(case, semantics)
         for index, (right, got) in enumerate(zip(expected.flushes, self.flushes, strict=True)):
             if got is not None:
                 compare_values(f"flushing[{index}]", right, got)
@@ -140,7 +140,8 @@ class _Noticing(Listening):
             iocb.callback(iocb)
 
 
-def _predicted(case: OperationCase, semantics: Semantics) -> Notices:
+def predicted(case: OperationCase, semantics: Semantics) -> Notices:
+    """Return the notices of the reference."""
     op = case.question.op
     world = world_of(case.question.world)
     layer = _Noticing(world)

@@ -17,6 +17,7 @@ from msgspec import Meta
 from hammer2_cluster.core.nesting import shallow
 from hammer2_oracle.conform.judging import VERDICTS
 from hammer2_oracle.conform.operation.case import ChainLayerState, ModelledCase, OperationCase
+from hammer2_oracle.conform.operation.checker import BrokenClause
 from hammer2_oracle.conform.operation.saved_case import require_possible, require_specified
 from hammer2_oracle.conform.port.messages import (
     Answer,
@@ -111,11 +112,16 @@ class OperationDivergence(Kept, tag="operations", kw_only=True):
     has_notices: Annotated[bool, Meta(description="the port has sent optional notices in this case")] = False
     chain_layer: Annotated[
         ChainLayerState | msgspec.UnsetType,
-        Meta(description="present if the contracts have judged the call; `field` is then the broken rule"),
+        Meta(description="present if the contracts have judged the call; `field` is then the broken clause"),
     ] = msgspec.UNSET
     made: Annotated[list[AnyCall], Meta(description="with chain_layer: the port's calls")] = msgspec.field(
         default_factory=list
     )
+    clause: BrokenClause | msgspec.UnsetType = msgspec.UNSET
+    in_the_reference: Annotated[
+        list[str] | msgspec.UnsetType,
+        Meta(description="with clause: the differences of the reference's answer, which is one allowed answer"),
+    ] = msgspec.UNSET
 
     @property
     def case(self) -> OperationCase:

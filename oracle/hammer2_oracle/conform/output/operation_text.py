@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 
 from hammer2_oracle.conform.judging import CaseResult
-from hammer2_oracle.conform.operation.answers import answers, drawn_objects
+from hammer2_oracle.conform.operation.answers import answers, drawn_arguments, drawn_objects
 from hammer2_oracle.conform.operation.checker import (
     ContractJudgement,
     OperationJudgement,
@@ -32,7 +32,7 @@ def drawn_operation(judgement: OperationJudgement) -> Iterator[str]:
     detail = {ProtocolError: f": {reply}", Failed: f": {getattr(reply, 'reason', '')}"}.get(type(reply), "")
     yield f"{call_of(performance.question)}: {standing.value}{detail}"
     rest = _broken_contract(judgement) if isinstance(judgement, ContractJudgement) else _difference(judgement)
-    yield from (f"    {line}" for line in (*drawn_objects(performance.question, judgement.field), *rest))
+    yield from (f"    {line}" for line in rest)
 
 
 def _calls(judgement: OperationJudgement, calls: Sequence[AnyCall]) -> Iterator[str]:
@@ -44,6 +44,7 @@ def _calls(judgement: OperationJudgement, calls: Sequence[AnyCall]) -> Iterator[
 
 def _difference(judgement: OperationJudgement) -> Iterator[str]:
     calls = judgement.performance.calls
+    yield from drawn_objects(judgement.performance.question, judgement.field)
     yield from _calls(judgement, calls)
     if judgement.field:
         expected = value_of(judgement.field, judgement.expected, calls)
@@ -55,9 +56,17 @@ def _difference(judgement: OperationJudgement) -> Iterator[str]:
 
 
 def _broken_contract(judgement: ContractJudgement) -> Iterator[str]:
+    yield from drawn_arguments(judgement.performance.question)
     yield "the port's calls:" if judgement.made else "the port has completed no call"
     yield from _calls(judgement, judgement.made)
     yield from judgement.ending
     yield from rules_of(judgement)
-    if judgement.got:
+    if judgement.clause:
         yield f"    {judgement.got}"
+        yield f"    The rule: {judgement.clause.text}"
+        yield f"    Its entry: {judgement.clause.entry}"
+    if judgement.in_the_reference:
+        yield "the reference's answer, which is one allowed answer, differs in:"
+        yield from (f"    {line}" for line in judgement.in_the_reference)
+    elif judgement.in_the_reference is not None:
+        yield "the reference's answer, which is one allowed answer, has the same result, clusters and marks"

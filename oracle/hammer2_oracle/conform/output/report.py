@@ -348,7 +348,7 @@ def _failure_message(divergence: AnyDivergence) -> str:
     if isinstance(divergence, Divergence):
         return "; ".join(divergence.rules[:2]) if divergence.by_properties else f"{', '.join(divergence.fields)} differ"
     if isinstance(divergence, OperationDivergence):
-        return divergence.rules[0] if divergence.chain_layer else f"{divergence.field} differ"
+        return f"{divergence.rules[0]}: {divergence.got}" if divergence.chain_layer else f"{divergence.field} differ"
     return f"expected {divergence.expected}, got {divergence.got}"
 
 
@@ -499,6 +499,8 @@ def record(judgement: AnyJudgement, report: Report, command: Sequence[str], repr
             has_notices=judgement.has_notices,
             chain_layer=judgement.case.layer if isinstance(judgement, ContractJudgement) else msgspec.UNSET,
             made=[*judgement.made],
+            clause=judgement.clause or msgspec.UNSET,
+            in_the_reference=msgspec.UNSET if judgement.in_the_reference is None else [*judgement.in_the_reference],
             **common,
         )
     if isinstance(judgement, ScenarioJudgement):

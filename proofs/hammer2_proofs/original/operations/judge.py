@@ -35,7 +35,7 @@ from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.decision.configuration import Verdict
 from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.effects.lookups import asked_slots, deciding_focus, element_of, winning_slots
+from hammer2_spec.original.effects.searches import asked_slots, deciding_focus, element_of, winning_slots
 from hammer2_spec.original.effects.writing import error_of_a_refusal
 from hammer2_spec.original.quorum_rules import DECIDING_ALONE
 from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, VERSION_2_REPAIRS, VERSION_3_REPAIRS, Semantics

@@ -22,11 +22,11 @@ from hammer2_proofs.original.operations.chain_model import EDITED
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects.data import sources
-from hammer2_spec.original.effects.lookups import (
+from hammer2_spec.original.effects.parent import votes_on_the_directory
+from hammer2_spec.original.effects.searches import (
     deciding_focus,
     element_of,
     scanning_slots,
-    votes_on_the_directory,
     winning_slots,
 )
 from hammer2_spec.original.effects.writing import error_of_a_refusal

@@ -1,8 +1,10 @@
 """The results of the accessors, and the effects of the flag updates."""
 
-from dataclasses import replace
+from collections.abc import Callable
+from dataclasses import fields, replace
 from typing import Any
 
+from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, flags_text
 from hammer2_spec.original.cluster_rules import (
     ChainView,
     ClusterView,
@@ -25,35 +27,39 @@ def _counted(cluster: ClusterView, semantics: Semantics) -> list[ChainView]:
 
 def the_result_is_1_if_a_member_has_another_size(
     cluster: ClusterView, bytes: int, semantics: Semantics, result: int
-) -> bool:
-    """Otherwise it is 0. Sizes are compared as 32-bit numbers."""
+) -> Holds:
+    """Otherwise it is 0. Only sound members count, and sizes are compared as 32-bit numbers."""
     differs = any((chain.bytes - bytes) % 2**32 != 0 for chain in _counted(cluster, semantics))
-    return result == (1 if differs else 0)
+    return equal(Stage.RESULT, "result", result, 1 if differs else 0)
 
 
-def the_result_is_the_type_of_the_focus(cluster: ClusterView, result: int) -> bool:
+def the_result_is_the_type_of_the_focus(cluster: ClusterView, result: int) -> Holds:
     """The other members are not consulted."""
     focus = focus_of(cluster)
-    return focus is not None and result == focus.bref.type
+    return focus is not None and equal(Stage.RESULT, "result", result, focus.bref.type)
 
 
-def the_result_is_1_if_the_focus_is_modified(cluster: ClusterView, result: int) -> bool:
+def the_result_is_1_if_the_focus_is_modified(cluster: ClusterView, result: int) -> Holds:
     """Otherwise it is 0."""
     focus = focus_of(cluster)
-    return focus is not None and result == (1 if focus.flags & ChainFlag.MODIFIED else 0)
+    return focus is not None and equal(Stage.RESULT, "result", result, 1 if focus.flags & ChainFlag.MODIFIED else 0)
 
 
-def the_result_is_a_copy_of_the_focused_blockref_without_its_offset(cluster: ClusterView, result: object) -> bool:
-    """The offset differs between nodes. The size radix in its low bits stays."""
+def the_result_is_a_copy_of_the_focused_blockref_without_its_offset(cluster: ClusterView, result: object) -> Holds:
+    """The offset differs between nodes. The size radix in the low six bits of `data_off` stays."""
     focus = focus_of(cluster)
     own: Any = focus and focus.bref
-    return result is not own and result == replace(own, data_off=own.data_off % (OFF_MASK_RADIX + 1))
+    expected = replace(own, data_off=own.data_off % (OFF_MASK_RADIX + 1))
+    if result == expected:
+        return result is not own
+    name = next(field.name for field in fields(own) if getattr(result, field.name) != getattr(expected, field.name))
+    return Breach(Stage.RESULT, f"result.{name}", getattr(result, name), getattr(expected, name))
 
 
-def the_result_is_the_unlinked_flag_of_any_member(cluster: ClusterView, semantics: Semantics, result: int) -> bool:
-    """It is 0 if no member has the flag."""
+def the_result_is_the_unlinked_flag_of_any_member(cluster: ClusterView, semantics: Semantics, result: int) -> Holds:
+    """It is 0 if no sound member has the flag."""
     is_unlinked = any(chain.flags & ChainFlag.UNLINKED for chain in _counted(cluster, semantics))
-    return result == (ChainFlag.UNLINKED if is_unlinked else 0)
+    return equal(Stage.RESULT, "result", result, int(ChainFlag.UNLINKED) if is_unlinked else 0)
 
 
 def chain_flags(cluster: ClusterView | None) -> list[int]:
@@ -69,20 +75,27 @@ def counted_members(cluster: ClusterView | None, semantics: Semantics) -> list[b
     return [chain in counted for chain in chains_of(cluster)]
 
 
-def each_member_gains_exactly_these_flags(cluster: ClusterView, flags: int, OLD: Old) -> bool:
-    """A member that does not count keeps its flags."""
-    members = zip(chains_of(cluster), OLD.flags, OLD.counted, strict=True)
-    return all(chain.flags == (old | flags if counts else old) for chain, old, counts in members)
+def _have_flags(cluster: ClusterView, changed: Callable[[int], int], old: Old) -> Holds:
+    for chain, earlier, counts in zip(chains_of(cluster), old.flags, old.counted, strict=True):
+        expected = changed(earlier) if counts else earlier
+        if chain.flags != expected:
+            allowed = flags_text(expected, ChainFlag) + ("" if counts else ", because the member is not sound")
+            return Breach(Stage.RESULT, f"`flags` of {chain_text(chain)}", flags_text(chain.flags, ChainFlag), allowed)
+    return True
 
 
-def each_member_loses_exactly_these_flags(cluster: ClusterView, flags: int, OLD: Old) -> bool:
-    """A member that does not count keeps its flags."""
-    members = zip(chains_of(cluster), OLD.flags, OLD.counted, strict=True)
-    return all(chain.flags == (old & ~flags if counts else old) for chain, old, counts in members)
+def each_member_gains_exactly_these_flags(cluster: ClusterView, flags: int, OLD: Old) -> Holds:
+    """A member that is not sound keeps its flags."""
+    return _have_flags(cluster, lambda earlier: earlier | flags, OLD)
 
 
-def each_member_is_marked_for_the_flush(cluster: ClusterView, OLD: Old) -> bool:
-    """A member that does not count keeps its flags."""
+def each_member_loses_exactly_these_flags(cluster: ClusterView, flags: int, OLD: Old) -> Holds:
+    """A member that is not sound keeps its flags."""
+    return _have_flags(cluster, lambda earlier: earlier & ~flags, OLD)
+
+
+def each_member_is_marked_for_the_flush(cluster: ClusterView, OLD: Old) -> Holds:
+    """Each sound member gets `chain_setflush`, which sets ONFLUSH. The others keep their flags."""
     return each_member_gains_exactly_these_flags(cluster, ChainFlag.ONFLUSH, OLD)
 
 
@@ -93,8 +106,11 @@ def methods(cluster: ClusterView) -> dict[int, int]:
 
 def each_writable_member_has_the_check_and_keeps_its_compression(
     on: RunnerView, cluster: ClusterView, check_algo: int, OLD: Old
-) -> bool:
-    """Without believed_writes, every member is writable."""
+) -> Holds:
+    """The upper four bits of `methods` become the lower four of `check_algo`."""
     now = methods(cluster)
-    slots = writable_slots(on, cluster) if on.semantics.believed_writes else now
-    return all(divmod(now[slot], 16) == (check_algo % 16, OLD.methods[slot] % 16) for slot in slots)
+    for slot in writable_slots(on, cluster) if on.semantics.believed_writes else now:
+        expected = check_algo % 16 * 16 + OLD.methods[slot] % 16
+        if now[slot] != expected:
+            return Breach(Stage.RESULT, f"`methods` in slot {slot}", hex(now[slot]), hex(expected))
+    return True

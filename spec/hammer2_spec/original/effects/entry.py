@@ -19,6 +19,8 @@ class Call(NamedTuple):
     arguments: tuple[Any, ...] = ()
     has_failed: bool = False
     result: Any = None
+    error: int = 0
+    """The error that it has returned, or has given to a chain that may be no member."""
 
 
 class Search(NamedTuple):
@@ -104,6 +106,10 @@ class Entry:
     def last_calls(self, name: str) -> Mapping[Any, Call]:
         """Return the last call of this name for each target. For a member that is not late, it is the operation's."""
         return {call.target: call for call in self._calls[self._first_call :] if call.name == name}
+
+    def errors(self) -> set[int]:
+        """Return the errors of the calls."""
+        return {call.error for call in self._calls[self._first_call :]}
 
     def gains(self) -> Sequence[Gain]:
         """Return the references and locks that the client has gained or released, in order."""

@@ -16,6 +16,7 @@ Callers with several threads need the duties in examples/repaired/README.md, and
 from collections import Counter
 from collections.abc import Collection, Iterator
 
+from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, owner_of
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag
@@ -64,15 +65,24 @@ def waits(old: Old) -> Iterator[tuple[ChainView, list[ChainView]]]:
         locks[chain] += gained
 
 
-def the_copies_of_an_element_are_locked_in_slot_order(OLD: Old) -> bool:
-    """Otherwise two clients can each hold one copy, and wait for the other. No client can find a deleted chain."""
+def held_too_early(held: ChainView, awaited: ChainView) -> Breach:
+    """Describe a wait that breaks the order."""
+    found = f"locked during the wait for {chain_text(awaited)} of node {awaited.hmp}"
+    return Breach(Stage.CALLS, f"{chain_text(held)} of node {held.hmp}", found, "unlocked until that lock is granted")
+
+
+def the_copies_of_an_element_are_locked_in_slot_order(OLD: Old) -> Holds:
+    """Otherwise two clients can each hold one copy, and wait for the other.
+
+    A search locks the element that it finds, and a block table counts as its directory. A deleted chain may be held.
+    """
     for awaited, held in waits(OLD):
         if _is_table(awaited) and _is_below_a_held_lock(awaited, held):
             continue  # a search with MATCHIND descends to it
         for other in held:
             is_later_copy = _is_on_a_later_node(other, awaited) and _path_of(other) == _path_of(awaited)
             if is_later_copy and not other.flags & ChainFlag.DELETED:
-                return False
+                return held_too_early(other, awaited)
     return True
 
 
@@ -81,25 +91,30 @@ def _is_below_a_held_lock(chain: ChainView, held: Collection[ChainView]) -> bool
     return above is not None and (above in held or (_is_table(above) and _is_below_a_held_lock(above, held)))
 
 
-def a_directory_is_locked_before_anything_below_it(OLD: Old) -> bool:
-    """While the client waits for a directory, it holds an entry of it only below a lock on that entry's node."""
+def a_directory_is_locked_before_anything_below_it(OLD: Old) -> Holds:
+    """An operation that waits for a directory on any node first unlocks its entries, except those below a held lock."""
     members = [chain for before in OLD.entry.before.values() for chain in before.members.values()]
     for awaited, held in waits(OLD):
         for member in held:
             if member.parent is None or member not in members or _is_below_a_held_lock(member, held):
                 continue
             if _path_of(member.parent) == _path_of(awaited):
-                return False
+                return held_too_early(member, awaited)
     return True
 
 
-def no_search_ascends_on_one_node_alone(cparent: ClusterView, OLD: Old) -> bool:
-    """The chain layer would wait for the directory while the client holds locks on the other nodes."""
+def no_search_ascends_on_one_node_alone(cparent: ClusterView, OLD: Old) -> Holds:
+    """A search must not begin at a block table that does not cover its whole range, unless the parent has one member.
+
+    The chain layer would wait for the directory while the client holds locks on the other nodes. So first unlock all
+    slots, and the element of a scan. Then lock the directories in slot order, lock the element again, and vote.
+    """
     before = OLD.entry.before[cparent]
     if before.error or len(before.members) == 1:
         return True
     for key_beg, key_end, _, start, after in (call.arguments for call in OLD.entry.calls("search")):
         first_key = key_beg if after is None else key_after(after)
         if first_key <= key_end and not covers(start, first_key, key_end):
-            return False
+            allowed = f"its directory, {chain_text(owner_of(start))}, for the keys {first_key:#x} to {key_end:#x}"
+            return Breach(Stage.CALLS, f"the start of the search on node {start.hmp}", chain_text(start), allowed)
     return True

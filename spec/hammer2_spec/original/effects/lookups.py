@@ -1,170 +1,208 @@
-"""The effects of lookup_init, lookup, next and parent.
-
-The chain layer answers a search with its node's least element in the range. If a majority gives one answer, no lesser
-key is on a majority, because any two majorities share a node. So that answer is the least agreed element.
-"""
-
-from collections.abc import Collection, Hashable, Mapping
+"""The effects of lookup_init, lookup_done, lookup and next. The clauses of a scan get its element as ``cluster``."""
 
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.breach import (
+    Breach,
+    Holds,
+    Stage,
+    chain_text,
+    equal,
+    error_text,
+    flags_text,
+    mode_text,
+    same_slots,
+    set_text,
+)
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
-from hammer2_spec.original.effects.entry import Before, Call, Old
-from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived
-from hammer2_spec.original.effects.lock_order import covers, key_after
-from hammer2_spec.original.effects.locking import a_lock_fails_only_if_the_members_cannot_serve, are_locked_as
-from hammer2_spec.original.quorum_rules import DECIDING_ALONE, is_majority, is_resolved, type_in
-from hammer2_spec.vocabulary import BrefFlag, Lookup, Resolve
+from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.original.effects.life_cycle import has_its_ddflag, has_the_members_of, is_derived, is_locked_if
+from hammer2_spec.original.effects.lock_order import key_after
+from hammer2_spec.original.effects.locking import are_locked_as, cannot_serve
+from hammer2_spec.original.effects.searches import (
+    agreeing_slots,
+    answers_text,
+    electorate_of,
+    ends_without_a_search,
+    failed_slots,
+    focus_slot,
+    has_a_rest,
+    searches_of,
+    votes_of,
+    votes_text,
+    winning_slots,
+)
+from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote, is_refused
+from hammer2_spec.vocabulary import Lookup, Resolve
 
 Found = tuple[ClusterView | None, int]
 """The element and the key_next that a search returns."""
-
-
-def element_of(chain: ChainView | None) -> Hashable:
-    """Return the fields of an element that must be equal on all nodes."""
-    return None if chain is None else (chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes)
-
-
-def winning_slots(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> list[int]:
-    """Return the slots that vote as a majority of the masters does, or as a focus that decides alone."""
-    decides_alone = focus is not None and type_in(cluster, focus) in DECIDING_ALONE
-    for candidate in votes.values():
-        slots = [slot for slot, vote in votes.items() if vote == candidate]
-        if focus in slots if decides_alone else is_majority(on, cluster, slots):
-            return slots
-    return []
-
-
-def _focus_slot(cluster: ClusterView) -> int | None:
-    for slot, item in enumerate(cluster.array):
-        if item.chain is not None and item.chain is cluster.focus:
-            return slot
-    return None
-
-
-def deciding_focus(on: RunnerView, cluster: ClusterView) -> int | None:
-    """Return the slot of the focus with which a search or ``parent`` begins. They first vote if any node is marked."""
-    if rules.marked_slots(on.semantics, cluster) and not cluster.error:
-        return quorum_rules.specified_verdict(on, cluster, _focus_slot(cluster)).focus
-    return _focus_slot(cluster)
-
-
-def deciding_foci(on: RunnerView, cluster: ClusterView) -> list[int | None]:
-    """Return ``deciding_focus``, and the other slots that a first vote may choose."""
-    return [deciding_focus(on, cluster), *quorum_rules.permitted_foci(on, cluster, _focus_slot(cluster))]
 
 
 def _shared(flags: int) -> int:
     return Resolve.SHARED if flags & Lookup.SHARED else 0
 
 
-# ---- lookup_init
+# ---- lookup_init and lookup_done
 
 
-def the_result_is_a_new_locked_cluster_or_the_parent_has_an_error(
-    cparent: ClusterView, result: ClusterView | None
-) -> bool:
-    """A new cluster has one reference, and the parent's PFS."""
+def a_failure_gives_the_parent_an_error(cparent: ClusterView, result: ClusterView | None) -> Holds:
+    """A failure returns NULL, and changes nothing else in the parent."""
+    return result is not None or cparent.error != 0 or Breach(Stage.RESULT, "cparent.error", 0, "an error")
+
+
+def success_gives_the_parent_no_error(cparent: ClusterView, result: ClusterView | None, OLD: Old) -> Holds:
+    """An earlier error may stay, or be cleared."""
+    allowed = {0, OLD.entry.before[cparent].error}
+    if result is None or cparent.error in allowed:
+        return True
+    return Breach(Stage.RESULT, "cparent.error", error_text(cparent.error), error_text(*allowed))
+
+
+def the_result_is_null_exactly_if_the_members_cannot_serve(
+    on: RunnerView, cparent: ClusterView, result: ClusterView | None, OLD: Old
+) -> Holds:
+    """The vote follows the locks, as in `lock`."""
     if result is None:
-        return cparent.error != 0
-    return rules.is_locked(result) and is_derived(result, cparent)
+        return cannot_serve(on, "cparent.error", cparent.error, cparent, OLD)
+    error = quorum_rules.specified_verdict(on, result).error
+    return not error or Breach(Stage.RESULT, "result", "a cluster", f"NULL, because a vote gives {error_text(error)}")
 
 
-def the_result_has_an_error_or_a_sound_focus(result: ClusterView | None) -> bool:
-    """The rule of the focus holds for the result."""
-    return result is None or rules.without_an_error_there_is_a_focus_without_error(result)
+def the_result_is_a_new_cluster_of_the_same_pfs(cparent: ClusterView, result: ClusterView | None) -> Holds:
+    """It has one reference, and as many slots as the parent."""
+    return result is None or is_derived("result", result, cparent)
 
 
-def a_result_with_hard_access_has_a_quorum_at_its_focus(on: RunnerView, result: ClusterView | None) -> bool:
-    """The rule of the quorum holds for the result."""
-    return result is None or quorum_rules.hard_access_has_a_quorum_at_the_focus(on, result)
-
-
-def a_parent_with_a_sound_majority_is_served(on: RunnerView, cparent: ClusterView, result: ClusterView | None) -> bool:
-    """The rule of the majority holds for the result or, without one, for the parent."""
-    return quorum_rules.a_sound_majority_is_served(on, result or cparent)
-
-
-def the_result_is_that_of_a_lock(on: RunnerView, cparent: ClusterView, result: ClusterView | None, OLD: Old) -> bool:
-    """It is resolved. Only a failure gives the parent an error, and only if the members cannot serve."""
+def the_result_is_resolved(on: RunnerView, result: ClusterView | None) -> Holds:
+    """It has the verdict of a vote, which need not follow the parent's focus."""
     if result is None:
-        return a_lock_fails_only_if_the_members_cannot_serve(on, cparent, cparent.error, OLD)
-    return is_resolved(on, result) and not result.error and cparent.error in (0, OLD.entry.before[cparent].error)
+        return True
+    return has_the_flags_of_a_vote(on, "result", result) and has_a_permitted_focus(on, "result", result)
 
 
-def the_result_has_the_members_of_the_parent(cparent: ClusterView, result: ClusterView | None) -> bool:
+def the_result_has_the_members_of_the_parent(cparent: ClusterView, result: ClusterView | None) -> Holds:
     """Each chain is in the same slot."""
-    return result is None or members_of(result) == members_of(cparent)
+    return result is None or has_the_members_of(cparent, result)
 
 
-def each_member_is_loaded_and_locked_in_the_requested_mode(flags: int, result: ClusterView | None, OLD: Old) -> bool:
-    """The lock is shared exactly with LOOKUP_SHARED."""
+def each_member_is_loaded_and_locked_in_the_requested_mode(flags: int, result: ClusterView | None, OLD: Old) -> Holds:
+    """The lock has ALWAYS, and is shared exactly with LOOKUP_SHARED."""
     return result is None or are_locked_as(chains_of(result), Resolve.ALWAYS | _shared(flags), OLD)
 
 
-# ---- lookup and next
+def the_parent_is_unlocked_and_loses_one_reference(cparent: ClusterView, OLD: Old) -> Holds:
+    """The effect is that of `unlock`."""
+    is_unlocked = is_locked_if("cparent", cparent, must_be_locked=False)
+    return is_unlocked and equal(Stage.RESULT, "cparent.refs", cparent.refs, OLD.refs - 1)
 
 
-def asked_slots(readable: Collection[int], scanning: Collection[int] | None) -> list[int]:
-    """Return the readable slots of a parent that a search asks. scanning: the result of ``scanning_slots``."""
-    return [slot for slot in readable if scanning is None or slot in scanning]
+# ---- the calls of lookup and next
 
 
-def scanning_slots(
-    on: RunnerView, parents: Mapping[int, ChainView], elements: Mapping[int, ChainView], key_end: int
-) -> Collection[int] | None:
-    """Return the slots to which ``next`` is limited, or None. With rejoined_scans, all search any further keys."""
-    return None if on.semantics.rejoined_scans and _has_a_rest(parents, elements, key_end) else list(elements)
+def each_node_searches_the_rest_of_the_range(
+    cparent: ClusterView, key_beg: int, key_end: int, flags: int, OLD: Old, cluster: ClusterView | None = None
+) -> Holds:
+    """Each node gets the caller's `key_end` and flags, and a lookup begins at `key_beg`.
+
+    A scan calls `chain_next` with the node's own element, or `chain_lookup` from the key behind the present element.
+    """
+    parents = OLD.entry.before[cparent].members
+    elements = {} if cluster is None else OLD.entry.before[cluster].members
+    for slot, call in searches_of(cparent, OLD).items():
+        first_key, last_key, own_flags, _, after = call.arguments
+        first_keys = {key_beg} if cluster is None else set(map(key_after, elements.values()))
+        if after is not None and after is not elements.get(slot):
+            allowed = chain_text(elements.get(slot))
+            return Breach(Stage.CALLS, f"the chain of chain_next in slot {slot}", chain_text(after), allowed)
+        if after is None and cluster is not None and not has_a_rest(parents, elements, key_end):
+            allowed = "left out, because the range is exhausted, or the parent is its own element"
+            return Breach(Stage.CALLS, f"chain_lookup in slot {slot}", "called", allowed)
+        if after is None and first_key not in first_keys:
+            return Breach(Stage.CALLS, f"key_beg of the search in slot {slot}", first_key, min(first_keys))
+        if last_key != key_end:
+            return Breach(Stage.CALLS, f"key_end of the search in slot {slot}", last_key, key_end)
+        if own_flags != flags:
+            subject = f"`flags` of the search in slot {slot}"
+            return Breach(Stage.CALLS, subject, flags_text(own_flags, Lookup), flags_text(flags, Lookup))
+    return True
 
 
-def _has_a_rest(parents: Mapping[int, ChainView], elements: Mapping[int, ChainView], key_end: int) -> bool:
-    is_embedded = any(parents.get(slot) is chain for slot, chain in elements.items())
-    return not is_embedded and any(key_after(chain) <= key_end for chain in elements.values())
+def only_readable_members_are_asked(
+    on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> Holds:
+    """The errors after a return to the directory count. A parent that has an error at the call asks no node."""
+    asked = searches_of(cparent, OLD).keys()
+    permitted = electorate_of(on, cparent, cluster, key_beg, key_end, OLD).permitted
+    return asked <= permitted or Breach(
+        Stage.CALLS, "the set of asked slots", set_text(asked), f"within {set_text(permitted)}, the readable ones"
+    )
 
 
-def _ends_without_a_search(cparent: ClusterView, cluster: ClusterView | None, key_end: int, old: Old) -> bool:
-    """A scan need not ask any node once its range is exhausted."""
-    if cluster is None or old.entry.calls("search"):
-        return False
-    return not _has_a_rest(old.entry.before[cparent].members, old.entry.before[cluster].members, key_end)
+def every_readable_member_is_asked(
+    on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> Holds:
+    """This includes slaves and, under `repaired-3`, a node that lacks the present element of a scan (F49).
+
+    A search that fails may stop early, and a scan whose range is exhausted need not ask any node.
+    """
+    if cparent.error or ends_without_a_search(cparent, cluster, key_end, OLD):
+        return True
+    asked = searches_of(cparent, OLD).keys()
+    required = electorate_of(on, cparent, cluster, key_beg, key_end, OLD).required
+    return required <= asked or Breach(
+        Stage.CALLS, "the set of asked slots", set_text(asked), f"at least {set_text(required)}, the readable ones"
+    )
 
 
-def _searches(cparent: ClusterView, old: Old) -> dict[int, Call]:
-    """Return the search of each node by slot."""
-    calls = old.entry.last_calls("search")
-    return {slot: calls[item] for slot, item in enumerate(cparent.array) if item in calls}
+def an_ascent_keeps_the_mode_of_the_locks(flags: int, OLD: Old) -> Holds:
+    """A search that returns to the directory locks it, and a scan's element, shared exactly with LOOKUP_SHARED."""
+    for call in OLD.entry.calls("lock"):
+        if call.arguments[0] & Resolve.SHARED != _shared(flags):
+            allowed = mode_text(call.arguments[0] ^ Resolve.SHARED)
+            return Breach(Stage.CALLS, f"the lock of {chain_text(call.target)}", mode_text(call.arguments[0]), allowed)
+    return True
 
 
-def _agreed(
-    on: RunnerView, cparent: ClusterView, searches: Mapping[int, Call]
-) -> dict[int, tuple[ChainView | None, int]]:
-    """Return the chain and key_next of the nodes whose answer wins. One that cannot read its directory abstains."""
-    votes = {slot: element_of(call.result[0]) for slot, call in searches.items() if not call.has_failed}
-    return {slot: searches[slot].result for slot in winning_slots(on, cparent, _focus_slot(cparent), votes)}
+# ---- the vote on the answers
 
 
-def an_element_has_members_and_no_foreign_focus(result: Found) -> bool:
-    """A search that finds nothing returns None, not an empty cluster."""
-    element, _ = result
-    return element is None or (rules.has_members(element) and rules.the_focus_is_none_or_a_member(element))
+def a_search_without_an_agreed_answer_refuses_the_parent(
+    on: RunnerView, cparent: ClusterView, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> Holds:
+    """An answer is "nothing", or an element's type, key, keybits and size. A node whose parent gets an error abstains.
+
+    An answer wins with a majority of all masters or, if the focus decides alone, with the focus. A parent that has an
+    error at the call stays refused.
+    """
+    if ends_without_a_search(cparent, cluster, key_end, OLD):
+        if cparent.error or not OLD.entry.before[cparent].error:
+            return True
+        return is_refused("cparent", cparent, "as at the call")
+    if cparent.error:
+        return is_refused("cparent", cparent, "because it has an error")
+    if agreeing_slots(on, cparent, searches_of(cparent, OLD)):
+        return True
+    return is_refused("cparent", cparent, f"because no answer wins: {answers_text(cparent, OLD)}")
 
 
-def its_members_have_the_same_type_key_and_size(result: Found) -> bool:
-    """The original asserts this (C63)."""
-    element, _ = result
-    return element is None or rules.members_agree_on_what_they_found(element)
-
-
-def an_element_with_hard_access_has_a_quorum_at_its_focus(on: RunnerView, result: Found) -> bool:
-    """The rule of the quorum holds for the result."""
-    element, _ = result
-    return element is None or quorum_rules.hard_access_has_a_quorum_at_the_focus(on, element)
-
-
-def an_element_with_a_sound_majority_is_served(on: RunnerView, result: Found) -> bool:
-    """The rule of the majority holds for the result."""
-    element, _ = result
-    return element is None or quorum_rules.a_sound_majority_is_served(on, element)
+def a_search_fails_only_if_no_answer_can_win(
+    on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> Holds:
+    """A readable member that was not asked might have given any answer. An agreed "nothing" is no failure."""
+    if not cparent.error:
+        return True
+    searches = searches_of(cparent, OLD)
+    members = OLD.entry.before[cparent].members
+    if not searches and not quorum_rules.readable_among(on, cparent, members, OLD.failed_slots):
+        return True  # the first vote has refused it, before an ascent could clear any error
+    _, required, foci = electorate_of(on, cparent, cluster, key_beg, key_end, OLD)
+    votes, unasked = votes_of(searches), required - searches.keys()
+    possible = [votes | dict.fromkeys(unasked, answer) for answer in (None, *votes.values())]
+    if not foci or not all(any(winning_slots(on, cparent, focus, each) for each in possible) for focus in foci):
+        return True
+    why = votes_text(cparent, foci[0], votes) + (f"; the slots {set_text(unasked)} were not asked" if unasked else "")
+    return Breach(Stage.DECISION, "cparent.error", error_text(cparent.error), f"0, because an answer can win: {why}")
 
 
 def the_result_is_the_least_agreed_element_in_the_range(
@@ -176,251 +214,174 @@ def the_result_is_the_least_agreed_element_in_the_range(
     result: Found,
     OLD: Old,
     cluster: ClusterView | None = None,
-) -> bool:
-    """The nodes got the caller's range and flags. None without an error means that they agree on an empty range."""
+) -> Holds:
+    """It consists of the chains of the winning answer. NULL without an error means that "nothing" has won."""
     element, _ = result
-    if element is None and (cparent.error or _ends_without_a_search(cparent, cluster, key_end, OLD)):
+    if element is None and (cparent.error or ends_without_a_search(cparent, cluster, key_end, OLD)):
         return True
     searches = {}
-    for slot, call in _searches(cparent, OLD).items():
+    for slot, call in searches_of(cparent, OLD).items():
         begins_rightly = cluster is not None or call.arguments[0] == key_beg  # a scan begins behind its element
         if begins_rightly and call.arguments[1:3] == (key_end, flags):
             searches[slot] = call
-    agreed = [chain for chain, _ in _agreed(on, cparent, searches).values()]
-    return None in agreed if element is None else all(chain in agreed for chain in chains_of(element))
+    agreed = [searches[slot].result[0] for slot in agreeing_slots(on, cparent, searches)]
+    found: list[ChainView | None] = [None] if element is None else [*chains_of(element)]
+    if all(chain in agreed for chain in found):
+        return True
+    allowed = f"{', '.join(dict.fromkeys(map(chain_text, agreed))) or 'NULL'}, because {answers_text(cparent, OLD)}"
+    return Breach(Stage.MEMBERS, "the element", ", ".join(map(chain_text, found)), allowed)
 
 
-def each_node_searches_the_rest_of_the_range(
-    cparent: ClusterView, key_beg: int, key_end: int, flags: int, OLD: Old, cluster: ClusterView | None = None
-) -> bool:
-    """A scan continues from the node's own element, or looks up the following key. A wrong query loses a sound node."""
-    parents = OLD.entry.before[cparent].members
-    elements = {} if cluster is None else OLD.entry.before[cluster].members
-    for slot, call in _searches(cparent, OLD).items():
-        first_key, last_key, own_flags, _, after = call.arguments
-        if after is not None:
-            begins_rightly = after is elements.get(slot)
-        elif cluster is None:
-            begins_rightly = first_key == key_beg
-        else:
-            begins_rightly = _has_a_rest(parents, elements, key_end) and first_key in map(key_after, elements.values())
-        if not begins_rightly or (last_key, own_flags) != (key_end, flags):
-            return False
-    return True
-
-
-def failed_slots(cparent: ClusterView) -> set[int]:
-    """Return the members that have an error."""
-    return {slot for slot, chain in members_of(cparent).items() if chain.error}
-
-
-def _failed_before_the_search(on: RunnerView, cparent: ClusterView, first_key: int, key_end: int, old: Old) -> set[int]:
-    """An ascent may give or clear an error. With kept_unreadable, a bad block fails only the searches below it."""
-    locks = old.entry.last_calls("lock")
-    failed = set()
-    for slot, chain in old.entry.before[cparent].members.items():
-        if ascent := locks.get(rules.owner_of(chain)):
-            has_failed = ascent.has_failed
-        else:
-            must_ascend = on.semantics.kept_unreadable and not covers(chain, first_key, key_end)
-            has_failed = slot in old.failed_slots and not must_ascend
-        if has_failed:
-            failed.add(slot)
-    return failed
-
-
-def exactly_the_readable_members_are_asked(
-    on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
-) -> bool:
-    """A search may give up early only if no answer can win any more. A refused parent stays refused."""
-    before = OLD.entry.before[cparent]
-    elements = {} if cluster is None else OLD.entry.before[cluster].members
-    first_key = min(map(key_after, elements.values()), default=key_beg)
-    failed = _failed_before_the_search(on, cparent, first_key, key_end, OLD)
-    by_the_last_vote = quorum_rules.readable_among(on, cparent, before.members, failed, before.flags)
-    by_a_new_vote = set() if before.error else quorum_rules.readable_among(on, cparent, before.members, failed)
-    searches = _searches(cparent, OLD)
-    may_be_asked = by_the_last_vote | by_a_new_vote
-    if not (on.semantics.kept_unreadable or before.error) and (removed := failed - OLD.failed_slots):  # finding F48
-        rest = {slot: chain for slot, chain in before.members.items() if slot not in removed}
-        may_be_asked |= quorum_rules.readable_among(on, cparent, rest, failed)
-    if not searches.keys() <= may_be_asked:
-        return False
-
-    scanning = None if cluster is None else scanning_slots(on, before.members, elements, key_end)
-    readable = by_the_last_vote & by_a_new_vote
-    unasked = set(asked_slots(readable, scanning)) - searches.keys()
-    if not cparent.error:
-        return not unasked or _ends_without_a_search(cparent, cluster, key_end, OLD)
-    if not searches and not quorum_rules.readable_among(on, cparent, before.members, OLD.failed_slots):
-        return True  # the first vote has refused it, before an ascent could clear any error
-    votes = {slot: element_of(call.result[0]) for slot, call in searches.items() if not call.has_failed}
-    foci = [slot for slot in (_focus_slot(cparent), *OLD.focus_slots, *readable) if slot in readable]
-    possible_votes = [votes | dict.fromkeys(unasked, answer) for answer in (None, *votes.values())]
-    return not foci or not any(winning_slots(on, cparent, foci[0], possible) for possible in possible_votes)
-
-
-def a_search_fails_exactly_without_an_agreed_answer(
-    on: RunnerView, cparent: ClusterView, key_end: int, OLD: Old, cluster: ClusterView | None = None
-) -> bool:
-    """The parent then has an error and no access. Otherwise it keeps its focus, and is resolved if members changed."""
-    before = OLD.entry.before[cparent]
-    if _ends_without_a_search(cparent, cluster, key_end, OLD):
-        return bool(cparent.error or not before.error)
-    if not _agreed(on, cparent, _searches(cparent, OLD)):
-        return cparent.error != 0 and rules.an_error_grants_no_access(cparent)
-    needs_a_vote = rules.marked_slots(on.semantics, cparent) or failed_slots(cparent) != OLD.failed_slots
-    if before.still_describes(cparent) and not needs_a_vote:
-        return cparent.error == 0
-    return any(is_resolved(on, cparent, slot) for slot in OLD.focus_slots)
-
-
-def exactly_the_readable_members_that_agree_stay(on: RunnerView, cparent: ClusterView, result: Found, OLD: Old) -> bool:
-    """The outvoted leave both clusters. Any other leaves the parent only after an error, without kept_unreadable."""
-    element, _ = result
-    searches = _searches(cparent, OLD)
-    agreed = _agreed(on, cparent, searches).keys()
-    outvoted = {slot for slot, call in searches.items() if agreed and not call.has_failed} - agreed
-    parents = OLD.entry.before[cparent].members
-    departed = parents.keys() - members_of(cparent).keys()
-    if not on.semantics.kept_unreadable:
-        unreadable = {slot for slot, call in searches.items() if call.has_failed}
-        unreadable |= {slot for slot, chain in parents.items() if chain.error or rules.owner_of(chain).error}
-        departed -= unreadable - outvoted
-    return departed == outvoted and (element is None or members_of(element).keys() == agreed)
-
-
-def key_next_skips_no_element_of_any_member(cparent: ClusterView, result: Found, OLD: Old) -> bool:
-    """It is behind the element, and at most the least key_next of its members. It is 0 if nothing is found.
-
-    After a failed vote, the caller may go on behind the disputed element, so every node that has found one counts.
-    """
-    element, key_next = result
-    answers = dict(call.result for call in _searches(cparent, OLD).values())
-    if element is not None:
-        found = chains_of(element)
-    else:
-        found = [chain for chain in answers if chain is not None and cparent.error]
-    if not found:
-        return cparent.error != 0 or key_next == 0
-    least: int = min(answers[chain] for chain in found)
-    is_embedded = found[0] in chains_of(cparent)
-    return key_next == least or (not is_embedded and min(map(key_after, found)) <= key_next < least)
-
-
-def the_element_is_resolved_and_follows_the_focus_of_the_parent(
+def the_element_has_exactly_the_agreeing_members(
     on: RunnerView, cparent: ClusterView, result: Found, OLD: Old
-) -> bool:
-    """Parent and child are read from one node if possible (L857-861). ddflag marks an inode."""
+) -> Holds:
+    """A member stays in the element even if it has an error of its own, or another tid. A failed search has none."""
     element, _ = result
     if element is None:
         return True
+    searches = searches_of(cparent, OLD)
+    agreed = (
+        [] if cparent.error else [slot for slot in agreeing_slots(on, cparent, searches) if searches[slot].result[0]]
+    )
+    if not agreed:
+        return Breach(Stage.MEMBERS, "result.cluster", "a cluster", "NULL, because no element has won")
+    return same_slots("result.cluster", members_of(element), agreed, lambda: f", because {answers_text(cparent, OLD)}")
+
+
+def exactly_the_outvoted_members_leave_the_parent(on: RunnerView, cparent: ClusterView, OLD: Old) -> Holds:
+    """They have not given the winning answer, even if that is "nothing". No member leaves a refused parent.
+
+    A member that was not asked stays. So does an unreadable one, which may leave only under `repaired-2` (F48).
+    """
+    searches = searches_of(cparent, OLD)
+    agreed = [] if cparent.error else agreeing_slots(on, cparent, searches)
+    outvoted = votes_of(searches).keys() - agreed if agreed else set()
+    parents, members = OLD.entry.before[cparent].members, members_of(cparent)
+    staying = parents.keys() - outvoted
+    if not on.semantics.kept_unreadable:
+        unreadable = {slot for slot, call in searches.items() if call.has_failed}
+        unreadable |= {slot for slot, chain in parents.items() if chain.error or rules.owner_of(chain).error}
+        staying -= unreadable - members.keys()
+    return same_slots(
+        "cparent", members, staying, lambda: f", because {answers_text(cparent, OLD) if agreed else 'no answer wins'}"
+    )
+
+
+# ---- the verdicts
+
+
+def _needs_no_vote(on: RunnerView, cparent: ClusterView, cluster: ClusterView | None, key_end: int, old: Old) -> bool:
+    if cparent.error or ends_without_a_search(cparent, cluster, key_end, old):
+        return True
+    has_changed = rules.marked_slots(on.semantics, cparent) or failed_slots(cparent) != old.failed_slots
+    return not has_changed and old.entry.before[cparent].still_describes(cparent)
+
+
+def a_searched_parent_is_resolved(
+    on: RunnerView, cparent: ClusterView, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> Holds:
+    """After a success, it has the verdict of a vote.
+
+    It may keep its last verdict if no member has left, no member's error has changed, and no node is marked.
+    """
+    return _needs_no_vote(on, cparent, cluster, key_end, OLD) or has_the_flags_of_a_vote(on, "cparent", cparent)
+
+
+def a_searched_parent_keeps_its_focus(
+    on: RunnerView, cparent: ClusterView, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> Holds:
+    """The focus moves only if that member has left, or another is now better."""
+    if _needs_no_vote(on, cparent, cluster, key_end, OLD):
+        return True
+    return has_a_permitted_focus(on, "cparent", cparent, OLD.focus_slots, "its focus at the call")
+
+
+def a_found_element_is_resolved(on: RunnerView, result: Found) -> Holds:
+    """This second vote is on the tids and errors of its members. It also takes place with NOLOCK.
+
+    If it gives an error, the element is returned with that error, and the parent gets none.
+    """
+    element, _ = result
+    return element is None or has_the_flags_of_a_vote(on, "result.cluster", element)
+
+
+def a_found_element_follows_the_focus_of_the_parent(
+    on: RunnerView, cparent: ClusterView, result: Found, OLD: Old
+) -> Holds:
+    """Parent and child are read from one node, if that member is as good as any (L857-861)."""
+    element, _ = result
     # An ascent resolves the parent before the vote, and the loss of a member does so afterwards.
-    focus_slots = *OLD.focus_slots, _focus_slot(cparent)
-    return has_its_ddflag(element) and any(is_resolved(on, element, slot) for slot in focus_slots)
+    focus_slots = *OLD.focus_slots, focus_slot(cparent)
+    return element is None or has_a_permitted_focus(on, "result.cluster", element, focus_slots, "the parent's focus")
 
 
-def an_ascent_keeps_the_mode_of_the_locks(flags: int, OLD: Old) -> bool:
-    """A search that returns to the directory locks it, and a scan's element, shared exactly with LOOKUP_SHARED."""
-    return all(call.arguments[0] & Resolve.SHARED == _shared(flags) for call in OLD.entry.calls("lock"))
+# ---- the result
 
 
-def an_element_is_a_new_cluster_that_is_locked_unless_nolock(cparent: ClusterView, flags: int, result: Found) -> bool:
-    """It has one reference, and the parent's PFS."""
+def ddflag_marks_an_element_of_inodes(result: Found) -> Holds:
+    """It is 1 for inodes, and otherwise 0."""
     element, _ = result
-    return element is None or (is_derived(element, cparent) and rules.is_locked(element) != bool(flags & Lookup.NOLOCK))
+    return element is None or has_its_ddflag("result.cluster", element)
 
 
-def the_cluster_is_reused_or_released(cluster: ClusterView, result: Found, OLD: Old) -> bool:
-    """The end of a scan takes one reference and the lock."""
+def key_next_is_0_if_nothing_is_found(cparent: ClusterView, result: Found) -> Holds:
+    """This holds if the parent has no error."""
+    element, key_next = result
+    return element is not None or cparent.error != 0 or equal(Stage.RESULT, "result.key_next", key_next, 0)
+
+
+def _skips_nothing(cparent: ClusterView, found: list[ChainView], key_next: int, old: Old) -> Holds:
+    answers = dict(call.result for call in searches_of(cparent, old).values())
+    least: int = min(answers[chain] for chain in found)
+    behind = least if found[0] in chains_of(cparent) else min(map(key_after, found))  # it may be its own element
+    if key_next == least or behind <= key_next < least:
+        return True
+    allowed = f"from {behind} to {least}" if behind < least else least
+    whose = f"the least key_next that came with {', '.join(map(chain_text, found))}"
+    return Breach(Stage.RESULT, "result.key_next", key_next, f"{allowed}, {whose}")
+
+
+def key_next_skips_no_element_of_any_member(cparent: ClusterView, result: Found, OLD: Old) -> Holds:
+    """It is behind the element, and at most the least `key_next` that the element's nodes have answered."""
+    element, key_next = result
+    return element is None or _skips_nothing(cparent, chains_of(element), key_next, OLD)
+
+
+def key_next_leads_behind_a_disputed_element(cparent: ClusterView, result: Found, OLD: Old) -> Holds:
+    """After a failed vote, the caller may go on behind the disputed elements, so every node that has found one counts.
+
+    If no node has found one, `key_next` may have any value.
+    """
+    element, key_next = result
+    if element is not None or not cparent.error:
+        return True
+    found = [call.result[0] for call in searches_of(cparent, OLD).values() if call.result[0] is not None]
+    return not found or _skips_nothing(cparent, found, key_next, OLD)
+
+
+def an_element_is_a_new_cluster_that_is_locked_unless_nolock(cparent: ClusterView, flags: int, result: Found) -> Holds:
+    """It has one reference, and the parent's PFS and number of slots."""
     element, _ = result
-    refs = OLD.entry.before[cluster].refs
     if element is None:
-        return cluster.refs == refs - 1 and rules.is_not_locked(cluster)
-    return element is cluster and cluster.refs == refs
+        return True
+    must_be_locked = not flags & Lookup.NOLOCK
+    return is_derived("result.cluster", element, cparent) and is_locked_if("result.cluster", element, must_be_locked)
 
 
-# ---- parent
+def a_scan_goes_on_in_the_same_cluster(cluster: ClusterView, result: Found, OLD: Old) -> Holds:
+    """The cluster keeps its references."""
+    element, _ = result
+    if element is None:
+        return True
+    if element is not cluster:
+        return Breach(Stage.RESULT, "result.cluster", f"cluster {element.id}", f"cluster {cluster.id}, the argument")
+    return equal(Stage.RESULT, "cluster.refs", cluster.refs, OLD.entry.before[cluster].refs)
 
 
-def the_child_is_resolved_and_keeps_its_focus(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
-    """The focus moves only if another member is now better."""
-    return any(is_resolved(on, cluster, slot) for slot in OLD.focus_slots)
-
-
-def the_focus_of_the_parent_is_none_or_a_member(result: ClusterView) -> bool:
-    """The rule of the focus holds for the result."""
-    return rules.the_focus_is_none_or_a_member(result)
-
-
-def a_readable_parent_has_a_quorum_at_its_focus(on: RunnerView, result: ClusterView) -> bool:
-    """The rule of the quorum holds for a parent that was not refused."""
-    return not rules.can_be_read(result) or quorum_rules.hard_access_has_a_quorum_at_the_focus(on, result)
-
-
-def each_slot_holds_the_parent_of_its_member(cluster: ClusterView, result: ClusterView) -> bool:
-    """This holds after the locks are granted, even if another client has moved the member meanwhile (L1235)."""
-    parents = members_of(result)
-    return all(parents[slot] is chain.parent for slot, chain in members_of(cluster).items() if slot in parents)
-
-
-def parent_and_child_are_loaded_and_locked_exclusively(cluster: ClusterView, result: ClusterView, OLD: Old) -> bool:
-    """A member without a parent keeps the lock that it had."""
-    parents = members_of(result)
-    children = [chain for slot, chain in members_of(cluster).items() if slot in parents]
-    return are_locked_as([*children, *parents.values()], Resolve.ALWAYS, OLD)
-
-
-def no_child_is_held_while_the_first_parent_is_locked(cluster: ClusterView, OLD: Old) -> bool:
-    """Parents are locked before children, on all nodes together. Otherwise two clients can deadlock."""
-    held = {chain for chain in chains_of(cluster) if chain.parent is not None}
-    for chain, _, locks in OLD.entry.gains():
-        if locks > 0:
-            break
-        if locks < 0:
-            held.discard(chain)
-    return not held
-
-
-def _directory_of(above: ChainView) -> Hashable:
-    above = rules.owner_of(above)
-    return None if above.bref.flags & BrefFlag.PFSROOT else element_of(above)  # a root's key differs between nodes
-
-
-def votes_on_the_directory(
-    on: RunnerView, cluster: ClusterView, members: Mapping[int, ChainView]
-) -> dict[int, Hashable]:
-    """Return the directory of each unmarked member that has a readable parent."""
-    marked = rules.marked_slots(on.semantics, cluster)
-    parents = {slot: chain.parent for slot, chain in members.items() if chain.parent is not None and slot not in marked}
-    return {slot: _directory_of(above) for slot, above in parents.items() if not rules.own_error(on.semantics, above)}
-
-
-def the_parent_is_the_agreed_directory(on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old) -> bool:
-    """Members in another directory leave both clusters. Without agreement, the parent has an error and no access."""
-    return any(
-        _is_the_agreed_directory(on, cluster, result, OLD.entry.before[cluster], slot) for slot in OLD.focus_slots
-    )
-
-
-def _is_the_agreed_directory(
-    on: RunnerView, cluster: ClusterView, result: ClusterView, before: Before, focus_slot: int | None
-) -> bool:
-    parents = {slot: chain.parent for slot, chain in before.members.items() if chain.parent is not None}
-    votes = votes_on_the_directory(on, cluster, before.members)
-    winners = winning_slots(on, cluster, focus_slot, votes)
-    if not winners:
-        return result.error != 0 and rules.an_error_grants_no_access(result) and members_of(cluster) == before.members
-    outvoted = votes.keys() - winners
-    return (
-        members_of(result).keys() == parents.keys() - outvoted
-        and members_of(cluster).keys() == before.members.keys() - outvoted
-        and is_resolved(on, result, focus_slot)
-    )
-
-
-def the_parent_is_a_new_cluster_of_the_pfs_or_of_super_roots(cluster: ClusterView, result: ClusterView) -> bool:
-    """Above the root of a PFS, it has no PFS. ddflag is 0, or marks inodes."""
-    is_above = any(chain.pmp is not cluster.pmp for chain in chains_of(result))
-    is_marked_rightly = result.ddflag == 0 or has_its_ddflag(result)
-    return result.pmp is (None if is_above else cluster.pmp) and result.refs == 1 and is_marked_rightly
+def the_end_of_a_scan_releases_the_cluster(cluster: ClusterView, result: Found, OLD: Old) -> Holds:
+    """It takes one reference and the lock, also after a failure."""
+    element, _ = result
+    if element is not None:
+        return True
+    is_released = equal(Stage.RESULT, "cluster.refs", cluster.refs, OLD.entry.before[cluster].refs - 1)
+    return is_released and is_locked_if("cluster", cluster, must_be_locked=False)

@@ -3,10 +3,12 @@
 from typing import Final, Protocol
 
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.breach import Breach, Holds, Stage, all_hold, chain_text, flags_text
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView
 from hammer2_spec.original.effects.entry import Call, Old
-from hammer2_spec.original.effects.writing import granted_access, have_taken, writable_members
-from hammer2_spec.vocabulary import BrefType, ChainFlag, InodeFlag, Modify, OpFlag
+from hammer2_spec.original.effects.writing import granted_access, have_taken, lacks_the_write, writable_members
+from hammer2_spec.original.quorum_rules import are_enough
+from hammer2_spec.vocabulary import BrefType, ChainFlag, InodeFlag, OpFlag
 
 # The fields of hammer2_inode_data. The implementation has its own offsets, so a wrong one cannot confirm itself.
 OP_FLAGS: Final = 0x051
@@ -24,47 +26,33 @@ class InodeView(Protocol):
     flags: int
 
 
-def success_leaves_the_focus_modified(cluster: ClusterView, result: int) -> bool:
-    """The focus has no error, but may have no data (C50)."""
-    return result != 0 or rules.the_focus_is_modified(cluster)
-
-
 def each_writable_member_has_the_new_size(
     on: RunnerView, ip: InodeView | None, cluster: ClusterView, nradix: int, flags: int, result: int, OLD: Old
-) -> bool:
-    """On success, each was resized with the caller's inode and flags."""
-    return result != 0 or have_taken(writable_members(on, cluster), "resize", (ip, nradix, flags), OLD)
+) -> Holds:
+    """On success, each member that is still writable was resized with the caller's inode, radix and flags."""
+    arguments = {"ip": ip, "nradix": nradix, "flags": flags}
+    return result != 0 or have_taken(writable_members(on, cluster), "resize", arguments, OLD)
 
 
-def each_writable_member_is_modified(on: RunnerView, cluster: ClusterView, flags: int, result: int, OLD: Old) -> bool:
-    """On success, each was modified with the caller's flags."""
-    return result != 0 or have_taken(writable_members(on, cluster), "modify", (flags,), OLD)
-
-
-def success_leaves_the_focus_ready_for_editing(cluster: ClusterView, flags: int, result: int) -> bool:
-    """The focus is MODIFIED, and its data is loaded unless that is optional (C52)."""
-    if result != 0 or rules.the_focus_can_be_written(cluster):
+def each_writable_member_is_modified(on: RunnerView, cluster: ClusterView, flags: int, OLD: Old) -> Holds:
+    """On success, each member that is still writable was modified with the caller's flags."""
+    if not cluster.flags & granted_access(OLD):
         return True
-    return flags & Modify.OPTDATA != 0 and rules.the_focus_is_modified(cluster)
+    return have_taken(writable_members(on, cluster), "modify", {"flags": flags}, OLD)
 
 
 # ---- modify_ip
 
 
-def a_result_is_ready_for_editing(cluster: ClusterView, flags: int, result: ChainView | None) -> bool:
-    """The cluster can be written, as after a successful modify."""
-    if result is None:
-        return True
-    return rules.can_be_written(cluster) and success_leaves_the_focus_ready_for_editing(cluster, flags, 0)
-
-
-def there_is_a_result_exactly_if_the_cluster_is_modified(
-    on: RunnerView, cluster: ClusterView, flags: int, result: ChainView | None, OLD: Old
-) -> bool:
-    """The result is None only if the write has lost its access."""
-    if not cluster.flags & granted_access(OLD):
-        return result is None
-    return result is not None and each_writable_member_is_modified(on, cluster, flags, 0, OLD)
+def the_result_is_the_data_of_the_focus_exactly_on_success(
+    cluster: ClusterView, result: ChainView | None, OLD: Old
+) -> Holds:
+    """It succeeds exactly if the cluster still has the WRHARD or WRSOFT that it had. Otherwise it returns NULL."""
+    expected = cluster.focus if cluster.flags & granted_access(OLD) else None
+    allowed = "the focus" if expected else "because the cluster has lost its write access, or had none"
+    return result is expected or Breach(
+        Stage.RESULT, "the owner of the returned data", chain_text(result), f"{chain_text(expected)}, {allowed}"
+    )
 
 
 def inode_flags(ip: InodeView | None) -> int:
@@ -72,18 +60,33 @@ def inode_flags(ip: InodeView | None) -> int:
     return 0 if ip is None else ip.flags
 
 
-def success_marks_the_inode(ip: InodeView, result: ChainView | None, OLD: Old) -> bool:
+def success_marks_the_inode(ip: InodeView, result: ChainView | None, OLD: Old) -> Holds:
     """It gains MODIFIED, and keeps its other flags. A failure may mark it too, as the original does (L659)."""
-    return bool(ip.flags == OLD.inode_flags | InodeFlag.MODIFIED or (result is None and ip.flags == OLD.inode_flags))
+    marked = OLD.inode_flags | InodeFlag.MODIFIED
+    if ip.flags == marked or (result is None and ip.flags == OLD.inode_flags):
+        return True
+    return Breach(Stage.RESULT, "ip.flags", flags_text(ip.flags, InodeFlag), flags_text(marked, InodeFlag))
 
 
-def success_repoints_the_inode_and_dirties_its_vnode(
-    ip: InodeView, cluster: ClusterView, result: ChainView | None, OLD: Old
-) -> bool:
-    """The calls may come in any order. A failure may dirty the vnode too, but must not repoint the inode."""
-    made = set(OLD.entry.calls("inode_repoint", "vsetisdirty"))
-    dirtied = {Call("vsetisdirty", ip)} if ip.vp else set()
-    return made <= dirtied if result is None else made == {Call("inode_repoint", ip, (cluster,)), *dirtied}
+def _is_called(call: Call, old: Old, *, is_required: bool, is_permitted: bool) -> Holds:
+    """Require or permit a call, and no other one of its name."""
+    made = set(old.entry.calls(call.name))
+    if made - {call}:
+        return Breach(Stage.RESULT, call.name, "called with other arguments", "called only with the caller's")
+    if made:
+        return is_permitted or Breach(Stage.RESULT, call.name, "called", "left out")
+    return not is_required or Breach(Stage.RESULT, call.name, "left out", "called")
+
+
+def only_success_repoints_the_inode(ip: InodeView, cluster: ClusterView, result: ChainView | None, OLD: Old) -> Holds:
+    """Success calls `inode_repoint` with the inode and the cluster, and a failure does not."""
+    succeeds = result is not None
+    return _is_called(Call("inode_repoint", ip, (cluster,)), OLD, is_required=succeeds, is_permitted=succeeds)
+
+
+def success_dirties_the_vnode(ip: InodeView, result: ChainView | None, OLD: Old) -> Holds:
+    """It calls `vsetisdirty` exactly if the inode has a vnode. A failure may do the same."""
+    return _is_called(Call("vsetisdirty", ip), OLD, is_required=ip.vp and result is not None, is_permitted=ip.vp)
 
 
 # ---- modsync
@@ -106,6 +109,11 @@ def editable_members(on: RunnerView, cluster: ClusterView) -> dict[int, ChainVie
     return {slot: chain for slot, chain in members.items() if _can_take_the_edit(chain, cluster.focus)}
 
 
+def members_without_data(on: RunnerView, cluster: ClusterView) -> dict[int, ChainView]:
+    """Return the writable members whose new storage no edit can fill."""
+    return {slot: chain for slot, chain in writable_members(on, cluster).items() if chain.data is None}
+
+
 def _synchronized_inode(edited: bytes, own: bytes) -> bytearray:
     """Return a member's inode after modsync, given the inode of the focus and its own."""
     expected = bytearray(edited)
@@ -119,19 +127,40 @@ def _synchronized_inode(edited: bytes, own: bytes) -> bytearray:
     return expected
 
 
-def each_writable_member_has_the_edit_but_its_own_block_table_and_identity(
-    on: RunnerView, cluster: ClusterView, result: int, OLD: Old
-) -> bool:
-    """On success, all other bytes are those of the focus at the start. So the focus itself is unchanged."""
-    focus = OLD.entry.before[cluster].focus
-    return result != 0 or all(has_the_edit(chain, focus, OLD) for chain in writable_members(on, cluster).values())
-
-
-def has_the_edit(chain: ChainView, focus: ChainView | None, old: Old) -> bool:
-    """Return whether a member has the data that modsync must give it."""
+def has_the_edit(slot: int, chain: ChainView, focus: ChainView | None, old: Old) -> Holds:
+    """Require the data that modsync must give a member."""
     if chain.data is None or not _can_take_the_edit(chain, focus):
-        return False
-    expected = old.blocks[focus]
+        return lacks_the_write(slot)
+    edited = expected = old.blocks[focus]
     if chain.bref.type == BrefType.INODE:  # the earlier block of a member that was late is unknown
         expected = _synchronized_inode(expected, old.blocks.get(chain, chain.data))
-    return bool(chain.data[: chain.bytes] == expected[: chain.bytes])
+    if chain.data[: chain.bytes] == expected[: chain.bytes]:
+        return True
+    wrong = [
+        offset for offset in range(chain.bytes) if chain.data[offset : offset + 1] != expected[offset : offset + 1]
+    ]
+    first = wrong[0]
+    source = "as in the focus" if expected[first] == edited[first] else "which is not copied from the focus"
+    found = f"{chain.data[first : first + 1].hex()}, the first of {len(wrong)} wrong bytes up to {wrong[-1]:#x}"
+    return Breach(Stage.CALLS, f"byte {first:#x} of {chain_text(chain)}", found, f"{expected[first]:02x}, {source}")
+
+
+def each_writable_member_has_the_edit_but_its_own_block_table_and_identity(
+    on: RunnerView, cluster: ClusterView, result: int, OLD: Old
+) -> Holds:
+    """On success, each member that is still writable has all `bytes` of the focus, with two exceptions for inodes.
+
+    Unless the focus has DIRECTDATA, a member keeps its bytes from 0x200 on, or gets zeros there if it had DIRECTDATA.
+    If the focus has PFSROOT in `op_flags`, a member keeps `pfs_type`, `pfs_subtype`, `pfs_clid` and `pfs_fsid`.
+    A member cannot take the edit if it lacks data or MODIFIED, or has another type or size. It leaves, or is marked.
+    """
+    focus = OLD.entry.before[cluster].focus
+    members = writable_members(on, cluster).items()
+    return result != 0 or all_hold(has_the_edit(slot, chain, focus, OLD) for slot, chain in members)
+
+
+def every_member_that_can_take_the_edit_gets_it(on: RunnerView, cluster: ClusterView, OLD: Old) -> Holds:
+    """The copies may be left out only if too few members can take them for the call to succeed."""
+    focus = OLD.entry.before[cluster].focus
+    is_hopeless = not are_enough(on, cluster, OLD.able)
+    return is_hopeless or all_hold(has_the_edit(slot, chain, focus, OLD) for slot, chain in OLD.able.items())

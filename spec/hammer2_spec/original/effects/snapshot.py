@@ -3,11 +3,13 @@
 from typing import NamedTuple
 
 from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, error_text, flags_text, set_text
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_damaged, members_of
 from hammer2_spec.original.effects import writing
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.lookups import winning_slots
 from hammer2_spec.original.effects.modifying import BLOCK_TABLE, OP_FLAGS, PFS_CLID, PFS_FSID, PFS_SUBTYPE, PFS_TYPE
+from hammer2_spec.original.effects.searches import winning_slots
+from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
 from hammer2_spec.vocabulary import BrefFlag, Delete, Insert, OpFlag, PfsSubtype, PfsType
 
 
@@ -53,63 +55,96 @@ def _readable_after_the_ascent(on: RunnerView, ocluster: ClusterView, old: Old) 
     return {slot: members[slot] for slot in quorum_rules.readable_among(on, ocluster, members, unreadable)}
 
 
-def hard_access_has_a_quorum_at_the_focus(on: RunnerView, ocluster: ClusterView) -> bool:
-    """The rule of the quorum holds for the source."""
-    return quorum_rules.hard_access_has_a_quorum_at_the_focus(on, ocluster)
+def _sound_slots(old: Old) -> set[int]:
+    failed = _failed_nodes(old)
+    return {slot for slot, chain in old.able.items() if chain.hmp not in failed}
 
 
-def a_sound_majority_is_served(on: RunnerView, ocluster: ClusterView) -> bool:
-    """The rule of the majority holds for the source."""
-    return quorum_rules.a_sound_majority_is_served(on, ocluster)
+def _taking_slots(ocluster: ClusterView, old: Old) -> set[int]:
+    sources = [made.source for made in _snapshots(ocluster, old)]
+    return {slot for slot, chain in members_of(ocluster).items() if chain in sources}
 
 
-def success_leaves_write_access(ocluster: ClusterView, result: int) -> bool:
-    """The members that have the snapshot can be written."""
-    return writing.success_leaves_write_access(ocluster, result)
-
-
-def a_snapshot_fails_exactly_if_too_few_members_take_it(
+def a_snapshot_fails_only_if_too_few_members_take_it(
     on: RunnerView, ocluster: ClusterView, result: int, OLD: Old
-) -> bool:
-    """It may also fail with a member that decides alone. On success, only members that have failed leave."""
-    failed = _failed_nodes(OLD)
-    sound = {slot for slot, chain in OLD.able.items() if chain.hmp not in failed}
-    if result == 0:
-        sources = [made.source for made in _snapshots(ocluster, OLD)]
-        took = {slot for slot, chain in members_of(ocluster).items() if chain in sources}
-        has_access = ocluster.flags & writing.granted_access(OLD) != 0
-        required = sound.intersection(_readable_after_the_ascent(on, ocluster, OLD))
-        return has_access and required <= took and quorum_rules.are_enough(on, ocluster, took)
-    is_possible = all(winning_slots(on, ocluster, focus, dict.fromkeys(sound)) for focus in OLD.focus_slots)
-    return not is_possible and result == writing.error_of_a_refusal(ocluster)
+) -> Holds:
+    """It needs a majority of all masters or, if the focus decides alone, the focus.
 
-
-def the_source_is_resolved_and_keeps_its_focus(on: RunnerView, ocluster: ClusterView, OLD: Old) -> bool:
-    """The rule is that of any other write, except that the first vote of ``parent`` may move or clear the focus."""
-    if any(quorum_rules.is_resolved(on, ocluster, slot) for slot in OLD.focus_slots):
+    A node fails if a lock, `inode_create` or `chain_modify` fails there, or if its super-root is damaged.
+    """
+    sound = _sound_slots(OLD)
+    if result == 0 or not all(winning_slots(on, ocluster, focus, dict.fromkeys(sound)) for focus in OLD.focus_slots):
         return True
-    return writing.the_cluster_is_resolved_and_keeps_its_focus(on, ocluster, OLD)
+    allowed = f"0, because the slots {set_text(sound)} can take it"
+    return Breach(Stage.DECISION, "the returned error", error_text(result), allowed)
 
 
-def exactly_the_writable_members_have_a_flushed_snapshot(
+def a_snapshot_succeeds_only_if_enough_members_take_it(
     on: RunnerView, ocluster: ClusterView, result: int, OLD: Old
-) -> bool:
-    """This holds on success. A node on which the snapshot has failed may stay, because its source is unchanged."""
+) -> Holds:
+    """The source must also still have the WRHARD or WRSOFT that it had at the call."""
+    if result != 0:
+        return True
+    took = _taking_slots(ocluster, OLD)
+    if not quorum_rules.are_enough(on, ocluster, took):
+        allowed = f"an error, because only the slots {set_text(took)} have a flushed snapshot"
+        return Breach(Stage.MEMBERS, "the returned error", 0, allowed)
+    return writing.a_write_fails_exactly_if_it_loses_its_access(ocluster, result, OLD)
+
+
+def every_writable_member_has_a_flushed_snapshot(on: RunnerView, ocluster: ClusterView, result: int, OLD: Old) -> Holds:
+    """On success, each has one and stays in the cluster, unless its node has failed. A failed one may stay too."""
+    if result != 0:
+        return True
+    failed = _failed_nodes(OLD)
+    required = _sound_slots(OLD).intersection(_readable_after_the_ascent(on, ocluster, OLD))
+    writable = writing.writable_members(on, ocluster).items()
+    required |= {slot for slot, root in writable if root.hmp not in failed and not _is_below_damage(on, root)}
     sources = {made.source for made in _snapshots(ocluster, OLD) if made.root.parent is not None}
-    writable, failed = set(writing.writable_members(on, ocluster).values()), _failed_nodes(OLD)
-    failed |= {root.hmp for root in writable if _is_below_damage(on, root)}
+    took = {slot for slot, chain in members_of(ocluster).items() if chain in sources}
+    subject = "the set of members with a flushed snapshot"
+    return required <= took or Breach(Stage.DECISION, subject, set_text(took), f"at least {set_text(required)}")
+
+
+def only_writable_members_have_a_snapshot(on: RunnerView, ocluster: ClusterView, result: int, OLD: Old) -> Holds:
+    """The vote that counts follows the locks of the super-roots, for which the source is unlocked."""
     selected = _readable_after_the_ascent(on, ocluster, OLD).items()
-    permitted = writable | {root for slot, root in selected if quorum_rules.type_in(ocluster, slot) == PfsType.MASTER}
-    return result != 0 or (sources <= permitted and all(chain.hmp in failed for chain in writable - sources))
+    permitted = {root for slot, root in selected if quorum_rules.type_in(ocluster, slot) == PfsType.MASTER}
+    permitted.update(writing.writable_members(on, ocluster).values())
+    for made in () if result else _snapshots(ocluster, OLD):
+        if made.root.parent is not None and made.source not in permitted:
+            allowed = f"left out, because {chain_text(made.source)} is not writable"
+            return Breach(Stage.MEMBERS, f"the snapshot on node {made.source.hmp}", "taken", allowed)
+    return True
 
 
-def each_snapshot_has_the_content_and_tid_of_its_own_node(ocluster: ClusterView, OLD: Old) -> bool:
+def the_source_is_resolved(on: RunnerView, ocluster: ClusterView, OLD: Old) -> Holds:
+    """It has the verdict of a vote that follows the removals. A snapshot without access need not vote."""
+    return writing.needs_no_vote(ocluster, OLD) or has_the_flags_of_a_vote(on, "cluster", ocluster)
+
+
+def the_source_keeps_its_focus(on: RunnerView, ocluster: ClusterView, OLD: Old) -> Holds:
+    """The focus moves only if that member has left, or if any vote of the call has found a better one or none."""
+    follows = [OLD.entry.before[ocluster].focus_slot, *OLD.focus_slots]
+    if writing.needs_no_vote(ocluster, OLD):
+        return True
+    return has_a_permitted_focus(on, "cluster", ocluster, follows, "its focus at the call")
+
+
+def _wrong_field(field: str, made: _Snapshot, found: object, allowed: object) -> Breach:
+    return Breach(Stage.RESULT, f"{field} of {chain_text(made.root)} at its flush", found, allowed)
+
+
+def each_snapshot_has_the_content_and_tid_of_its_own_node(ocluster: ClusterView, OLD: Old) -> Holds:
     """A block table holds the offsets of one disk, so it must not come from another node (L1190-1193)."""
-    for source, root, data, tid, _ in _snapshots(ocluster, OLD):
-        if _is_below(root, source):
+    for made in _snapshots(ocluster, OLD):
+        source = made.source
+        if _is_below(made.root, source):
             continue  # the snapshot of a super-root changes its own source
-        if source.data is None or data[BLOCK_TABLE] != source.data[BLOCK_TABLE] or tid != source.bref.mirror_tid:
-            return False
+        if source.data is None or made.data[BLOCK_TABLE] != source.data[BLOCK_TABLE]:
+            return _wrong_field("the block table", made, "different", f"bytes 0x200 to 0x3ff of {chain_text(source)}")
+        if made.tid != source.bref.mirror_tid:
+            return _wrong_field("`mirror_tid`", made, made.tid, f"{source.bref.mirror_tid}, as in {chain_text(source)}")
     return True
 
 
@@ -117,53 +152,81 @@ def _is_below(chain: ChainView, ancestor: ChainView) -> bool:
     return chain.parent is not None and (chain.parent is ancestor or _is_below(chain.parent, ancestor))
 
 
-def each_snapshot_is_the_root_of_a_master_pfs_of_that_name(ocluster: ClusterView, name: str, OLD: Old) -> bool:
-    """Its inode and its blockref both mark it as a root, and its subtype as a snapshot (L1158-1180)."""
+def each_snapshot_is_the_root_of_a_master_pfs(ocluster: ClusterView, OLD: Old) -> Holds:
+    """Its `op_flags` and its `bflags` have PFSROOT, its type is MASTER, and its subtype SNAPSHOT (L1158-1180)."""
     for made in _snapshots(ocluster, OLD):
-        is_root = made.flags & BrefFlag.PFSROOT and made.data[OP_FLAGS] & OpFlag.PFSROOT
-        if not is_root or (*made.data[PFS_TYPE], *made.data[PFS_SUBTYPE]) != (PfsType.MASTER, PfsSubtype.SNAPSHOT):
-            return False
-    return all(call.arguments == (name, Insert.PFSROOT) for call in OLD.entry.calls("inode_create"))
+        for field, found, allowed in (
+            ("PFSROOT in `bflags`", made.flags & BrefFlag.PFSROOT, BrefFlag.PFSROOT),
+            ("PFSROOT in `op_flags`", made.data[OP_FLAGS] & OpFlag.PFSROOT, OpFlag.PFSROOT),
+            ("`pfs_type`", made.data[PFS_TYPE.start], PfsType.MASTER),
+            ("`pfs_subtype`", made.data[PFS_SUBTYPE.start], PfsSubtype.SNAPSHOT),
+        ):
+            if found != allowed:
+                return _wrong_field(field, made, found, f"{allowed.value} {allowed.name}")
+    return True
 
 
-def each_snapshot_is_modified_and_keeps_its_other_flags(ocluster: ClusterView, OLD: Old) -> bool:
-    """A flush writes no edit of a chain that was not modified."""
+def each_inode_is_created_as_a_root_of_that_name(name: str, OLD: Old) -> Holds:
+    """`inode_create` gets the name, and the flag INSERT_PFSROOT."""
+    for call in OLD.entry.calls("inode_create"):
+        if call.arguments != (name, Insert.PFSROOT):
+            found = f"({call.arguments[0]!r}, {flags_text(call.arguments[1], Insert)})"
+            return Breach(Stage.CALLS, "(name, flags) of inode_create", found, f"({name!r}, PFSROOT)")
+    return True
+
+
+def each_snapshot_is_modified(ocluster: ClusterView, OLD: Old) -> Holds:
+    """A flush writes no edit of a chain that has not had `chain_modify`."""
+    for made in _snapshots(ocluster, OLD):
+        if made.root not in OLD.entry.last_calls("modify"):
+            return Breach(Stage.CALLS, f"chain_modify of {chain_text(made.root)}", "left out", "called before the edit")
+    return True
+
+
+def each_snapshot_keeps_its_other_flags(ocluster: ClusterView, OLD: Old) -> Holds:
+    """The flags that `inode_create` has set stay, in `op_flags` and in the blockref."""
     new_inodes = OLD.entry.last_calls("new inode")
     for made in _snapshots(ocluster, OLD):
         data, flags = new_inodes[made.root].arguments
-        if (made.data[OP_FLAGS], made.flags) != (data[OP_FLAGS] | OpFlag.PFSROOT, flags | BrefFlag.PFSROOT):
-            return False
-        if made.root not in OLD.entry.last_calls("modify"):
-            return False
+        if made.data[OP_FLAGS] != data[OP_FLAGS] | OpFlag.PFSROOT:
+            return _wrong_field("`op_flags`", made, hex(made.data[OP_FLAGS]), hex(data[OP_FLAGS] | OpFlag.PFSROOT))
+        if made.flags != flags | BrefFlag.PFSROOT:
+            return _wrong_field("`bflags`", made, hex(made.flags), hex(flags | BrefFlag.PFSROOT))
     return True
 
 
-def each_new_inode_is_unlocked(OLD: Old) -> bool:
+def each_new_inode_is_unlocked(OLD: Old) -> Holds:
     """An inode has a lock of its own, besides that of its cluster."""
-    return len(OLD.entry.calls("inode_unlock_ex")) == len(OLD.entry.calls("new inode"))
+    unlocked, created = OLD.entry.calls("inode_unlock_ex"), OLD.entry.calls("new inode")
+    return equal(Stage.RESULT, "the number of calls of inode_unlock_ex", len(unlocked), len(created))
 
 
-def all_snapshots_share_two_new_ids(ocluster: ClusterView, OLD: Old) -> bool:
+def all_snapshots_share_two_new_ids(ocluster: ClusterView, OLD: Old) -> Holds:
     """The filesystem id and the cluster id differ from each other, from zero and from those of the source."""
     snapshots = _snapshots(ocluster, OLD)
     for made in snapshots:
-        if made.data[PFS_FSID] == made.data[PFS_CLID]:
-            return False
-        for field in (PFS_FSID, PFS_CLID):
-            is_inherited = made.source.data is not None and made.data[field] == made.source.data[field]
-            if is_inherited or not any(made.data[field]) or made.data[field] != snapshots[0].data[field]:
-                return False
+        for name, field, other in ("`pfs_fsid`", PFS_FSID, PFS_CLID), ("`pfs_clid`", PFS_CLID, PFS_FSID):
+            found, first = made.data[field], snapshots[0].data[field]
+            inherited = None if made.source.data is None else made.source.data[field]
+            if not any(found) or found in (inherited, made.data[other]):
+                return _wrong_field(name, made, found.hex(), "a new id of its own")
+            if found != first:
+                return _wrong_field(name, made, found.hex(), f"{first.hex()}, as in {chain_text(snapshots[0].root)}")
     return True
 
 
-def a_failed_snapshot_is_destroyed(ocluster: ClusterView, result: int, OLD: Old) -> bool:
-    """So is the root on a node that has left. A root stays only if its super-root cannot be read."""
+def a_failed_snapshot_is_destroyed(ocluster: ClusterView, result: int, OLD: Old) -> Holds:
+    """Each new root gets `chain_delete` with PERMANENT, and so does one on a node that has failed or left.
+
+    A root stays only if its super-root has an error.
+    """
     kept = [made.root for made in _snapshots(ocluster, OLD) if result == 0]
     deletions = OLD.entry.last_calls("delete")
     for root in (call.result for call in OLD.entry.calls("inode_create") if not call.has_failed):
         if root in deletions:
             if deletions[root].arguments != (Delete.PERMANENT,):
-                return False
+                found = flags_text(deletions[root].arguments[0], Delete)
+                return Breach(Stage.CALLS, f"`flags` of chain_delete on {chain_text(root)}", found, "PERMANENT")
         elif root not in kept and root.parent is not None and not root.parent.error:
-            return False
+            return Breach(Stage.RESULT, f"the new root, {chain_text(root)},", "still attached", "deleted")
     return True

@@ -3,21 +3,23 @@
 from collections.abc import Mapping
 
 from hammer2_spec.original import quorum_rules
+from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, error_text, flags_text, set_text
 from hammer2_spec.original.cluster_rules import (
     ChainView,
     ClusterView,
     RunnerView,
     can_be_written,
     chains_of,
-    is_locked,
     sound_members,
 )
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived
+from hammer2_spec.original.effects.entry import Call, Old
+from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived, is_locked_if
+from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
 from hammer2_spec.original.effects.writing import (
     granted_access,
     have_taken,
-    success_marks_every_node_that_lacks_the_write,
+    lacks_the_write,
+    only_accepted_members_are_written,
     taking_slots,
     writable_members,
 )
@@ -29,90 +31,35 @@ Key = tuple[int, int]
 """A key and its keybits."""
 
 
-def _element(result: Created) -> ClusterView | None:
+def element_in(result: Created) -> ClusterView | None:
     """Return the cluster of a successful creation."""
     error, cluster = result
     return cluster if error == 0 else None
 
 
-def _are_attached(members: Mapping[int, ChainView], cparent: ClusterView, keys: set[Key]) -> bool:
-    """Return whether each member is under the parent's chain on its node, at one of these keys."""
+def creations(cparent: ClusterView, old: Old) -> dict[int, Call]:
+    """Return the creation on each node by slot."""
+    calls = old.entry.last_calls("create")
+    return {slot: calls[item] for slot, item in enumerate(cparent.array) if item in calls}
+
+
+def _are_attached(members: Mapping[int, ChainView], cparent: ClusterView, keys: set[Key]) -> Holds:
+    """Require that each member is under the parent's chain on its node, at one of these keys."""
     for slot, chain in members.items():
         above = cparent.array[slot]
-        is_under_parent = chain.parent is not None and (above.owes or chain.parent is above.chain)
-        if not is_under_parent or (chain.bref.key, chain.bref.keybits) not in keys:
-            return False
+        if chain.parent is None:
+            return lacks_the_write(slot)
+        if not above.owes and chain.parent is not above.chain:
+            allowed = f"{chain_text(chain.parent)}, the parent of {chain_text(chain)}"
+            return Breach(Stage.MEMBERS, f"slot {slot} of cparent", chain_text(above.chain), allowed)
+        if (chain.bref.key, chain.bref.keybits) not in keys:
+            found = f"{chain.bref.key:#x}/{chain.bref.keybits}"
+            allowed = " or ".join(f"{key:#x}/{keybits}" for key, keybits in sorted(keys))
+            return Breach(Stage.CALLS, f"the key of {chain_text(chain)}", found, allowed)
     return True
 
 
 # ---- create
-
-
-def an_element_with_hard_access_has_a_quorum_at_its_focus(on: RunnerView, result: Created) -> bool:
-    """The rule of the quorum holds for the result."""
-    element = _element(result)
-    return element is None or quorum_rules.hard_access_has_a_quorum_at_the_focus(on, element)
-
-
-def an_element_with_a_sound_majority_is_served(on: RunnerView, result: Created) -> bool:
-    """The rule of the majority holds for the result."""
-    element = _element(result)
-    return element is None or quorum_rules.a_sound_majority_is_served(on, element)
-
-
-def only_accepted_members_are_written(result: Created, OLD: Old) -> bool:
-    """No chain is created or attached in a slot that either cluster rejects."""
-    _, cluster = result
-    return cluster is None or quorum_rules.only_accepted_members_are_written(cluster, OLD)
-
-
-def success_marks_every_node_without_the_element(on: RunnerView, result: Created) -> bool:
-    """The rule of the marks holds as for any other write."""
-    element = _element(result)
-    return element is None or success_marks_every_node_that_lacks_the_write(on, element, 0)
-
-
-def success_gives_a_writable_element(result: Created) -> bool:
-    """The caller may go on writing."""
-    error, cluster = result
-    return error != 0 or (cluster is not None and can_be_written(cluster))
-
-
-def each_writable_member_is_under_the_parent_at_the_key(
-    on: RunnerView, cparent: ClusterView, key: int, keybits: int, result: Created
-) -> bool:
-    """This holds on success, for new and for supplied chains."""
-    element = _element(result)
-    return element is None or _are_attached(writable_members(on, element), cparent, {(key, keybits)})
-
-
-def each_writable_member_is_created_as_requested(
-    on: RunnerView, cparent: ClusterView, type: int, bytes: int, flags: int, result: Created, OLD: Old
-) -> bool:
-    """On success, each has the parent's PFS, and the caller's type, size and flags."""
-    element = _element(result)
-    created = [call.result for call in OLD.entry.calls("create") if call.arguments == (cparent.pmp, type, bytes, flags)]
-    return element is None or all(chain in created for chain in writable_members(on, element).values())
-
-
-def the_result_is_the_supplied_cluster_or_a_new_locked_one(
-    cparent: ClusterView, supplied: ClusterView | None, result: Created, OLD: Old
-) -> bool:
-    """A failure returns no new cluster, and a supplied one keeps its references."""
-    error, cluster = result
-    if supplied is not None:
-        return cluster is supplied and supplied.refs == OLD.entry.before[supplied].refs
-    if error or cluster is None:
-        return bool(error) and cluster is None
-    return is_locked(cluster) and is_derived(cluster, cparent) and has_its_ddflag(cluster)
-
-
-def the_element_is_resolved_and_follows_the_focus_of_the_parent(
-    on: RunnerView, cparent: ClusterView, result: Created, OLD: Old
-) -> bool:
-    """Parent and child are read from one node if possible (L1013)."""
-    element = _element(result)
-    return element is None or quorum_rules.is_resolved(on, element, OLD.entry.before[cparent].focus_slot)
 
 
 def writable_parents(on: RunnerView, cparent: ClusterView, supplied: ClusterView | None) -> list[int]:
@@ -120,43 +67,160 @@ def writable_parents(on: RunnerView, cparent: ClusterView, supplied: ClusterView
     return list(writable_members(on, cparent, supplied))
 
 
-def a_writable_parent_stays_exactly_if_it_takes_the_element(
-    on: RunnerView, cparent: ClusterView, result: Created, OLD: Old
-) -> bool:
-    """On success, each was asked. One that has failed must not vote on the directory again: it leaves, or is marked."""
-    error, cluster = result
-    calls = OLD.entry.last_calls("create")
-    for slot in OLD.able:
-        call = calls.get(cparent.array[slot])
-        if call is None:
-            holds = bool(error) and cparent.array[slot].chain is not None
-        elif call.has_failed:
-            holds = bool(error) or slot not in sound_members(on.semantics, cparent)
-        else:
-            is_in_the_element = cluster is None or cluster.array[slot].chain is call.result
-            holds = is_in_the_element and cparent.array[slot].chain is not None
-        if not holds:
-            return False
+def only_accepted_members_get_the_element(result: Created, OLD: Old) -> Holds:
+    """No chain is created or attached in a slot that is not writable in the parent, or in a supplied cluster."""
+    _, cluster = result
+    return cluster is None or only_accepted_members_are_written(cluster, OLD)
+
+
+def every_writable_parent_is_tried(cparent: ClusterView, result: Created, OLD: Old) -> Holds:
+    """With a supplied cluster, the slot must be writable there too. A creation that fails may stop early."""
+    error, _ = result
+    tried = creations(cparent, OLD).keys()
+    if error or tried >= set(OLD.able):
+        return True
+    allowed = f"{set_text(OLD.able)}, the writable ones"
+    return Breach(Stage.CALLS, "the set of slots that got chain_create", set_text(tried), allowed)
+
+
+def each_writable_member_is_created_as_requested(
+    on: RunnerView, cparent: ClusterView, type: int, bytes: int, flags: int, result: Created, OLD: Old
+) -> Holds:
+    """On success, `chain_create` has had the parent's PFS, not the transaction's, and the caller's other arguments."""
+    element = element_in(result)
+    created = {call.result: call.arguments for call in OLD.entry.calls("create")}
+    for slot, chain in () if element is None else writable_members(on, element).items():
+        if chain not in created:
+            return lacks_the_write(slot)
+        pmp, *others = created[chain]
+        if pmp is not cparent.pmp:
+            return Breach(Stage.CALLS, f"`pmp` of chain_create in slot {slot}", "another PFS or NULL", "cparent.pmp")
+        if others != [type, bytes, flags]:
+            subject = f"[type, bytes, flags] of chain_create in slot {slot}"
+            return Breach(Stage.CALLS, subject, others, [type, bytes, flags])
     return True
+
+
+def each_writable_member_is_under_the_parent_at_the_key(
+    on: RunnerView, cparent: ClusterView, key: int, keybits: int, result: Created
+) -> Holds:
+    """This holds on success, for new and for supplied chains. `chain_create` may move the parent's slot."""
+    element = element_in(result)
+    return element is None or _are_attached(writable_members(on, element), cparent, {(key, keybits)})
 
 
 def a_creation_fails_only_if_too_few_members_take_it(
     on: RunnerView, cparent: ClusterView, result: Created, OLD: Old
-) -> bool:
-    """It also fails if the parent or the supplied cluster loses its access."""
+) -> Holds:
+    """It also fails, with any error, if the parent or the supplied cluster loses its write access, or had none."""
     error, _ = result
     if not error or any(not cluster.flags & granted_access(OLD) for cluster in OLD.entry.before):
         return True
-    failed = [item for item, call in OLD.entry.last_calls("create").items() if call.has_failed]
-    return not quorum_rules.are_enough(on, cparent, [slot for slot in OLD.able if cparent.array[slot] not in failed])
+    calls = creations(cparent, OLD)
+    sound = [slot for slot in OLD.able if slot not in calls or not calls[slot].has_failed]
+    if not quorum_rules.are_enough(on, cparent, sound):
+        return True
+    return Breach(Stage.DECISION, "result.error", error_text(error), f"0, because the slots {set_text(sound)} suffice")
 
 
-def a_failed_creation_is_undone(supplied: ClusterView | None, result: Created, OLD: Old) -> bool:
-    """Each node that took the element is told to destroy a new chain, and only to detach a supplied one."""
+def success_gives_a_writable_element(on: RunnerView, result: Created) -> Holds:
+    """A creation fails unless a majority of all masters, or a member that decides alone, has taken the element."""
+    error, cluster = result
+    if error != 0 or (cluster is not None and can_be_written(cluster)):
+        return True
+    if cluster is None:
+        return Breach(Stage.RESULT, "result.cluster", "NULL", "a cluster, because result.error is 0")
+    trusted = set_text(quorum_rules.trusted_slots(on, cluster))
+    return Breach(
+        Stage.RESULT, "result.error", 0, f"an error, because the trusted slots {trusted} give no write access"
+    )
+
+
+def a_failed_creation_is_undone(supplied: ClusterView | None, result: Created, OLD: Old) -> Holds:
+    """Each node that took the element gets `chain_delete`: with PERMANENT for a new chain, and 0 for a supplied one."""
     error, _ = result
     flags = Delete.PERMANENT if supplied is None else 0
     deleted = [call.target for call in OLD.entry.calls("delete") if call.arguments == (flags,)]
-    return not error or all(call.has_failed or call.result in deleted for call in OLD.entry.calls("create"))
+    for call in OLD.entry.calls("create") if error else ():
+        if not call.has_failed and call.result not in deleted:
+            other = OLD.entry.last_calls("delete").get(call.result)
+            found = f"called with the flags {flags_text(other.arguments[0], Delete)}" if other else "left out"
+            allowed = f"called with the flags {flags_text(flags, Delete)}"
+            return Breach(Stage.MEMBERS, f"chain_delete of {chain_text(call.result)}", found, allowed)
+    return True
+
+
+def a_parent_that_has_not_failed_stays(cparent: ClusterView, result: Created, OLD: Old) -> Holds:
+    """So does its chain in a returned cluster, even after an undo."""
+    _, cluster = result
+    calls = creations(cparent, OLD)
+    for slot in OLD.able:
+        call = calls.get(slot)
+        if call and call.has_failed:
+            continue
+        if cparent.array[slot].chain is None:
+            return Breach(Stage.MEMBERS, f"slot {slot} of cparent", "NULL", "kept, because its node has not failed")
+        if call and cluster and cluster.array[slot].chain is not call.result:
+            found = chain_text(cluster.array[slot].chain)
+            return Breach(Stage.MEMBERS, f"slot {slot} of result.cluster", found, chain_text(call.result))
+    return True
+
+
+def a_parent_that_has_failed_loses_its_vote(on: RunnerView, cparent: ClusterView, result: Created, OLD: Old) -> Holds:
+    """After a success, its directory lacks the element. So it leaves the parent, or its node is marked."""
+    error, _ = result
+    sound = sound_members(on.semantics, cparent)
+    for slot, call in () if error else creations(cparent, OLD).items():
+        if call.has_failed and slot in sound and slot in OLD.able:
+            return Breach(Stage.MARKS, f"slot {slot} of cparent", "sound, without the element", "removed or marked")
+    return True
+
+
+def a_created_element_is_resolved(on: RunnerView, result: Created) -> Holds:
+    """On success, it has the verdict of a vote that follows the marks and removals."""
+    element = element_in(result)
+    return element is None or has_the_flags_of_a_vote(on, "result.cluster", element)
+
+
+def a_created_element_follows_the_focus_of_the_parent(
+    on: RunnerView, cparent: ClusterView, result: Created, OLD: Old
+) -> Holds:
+    """Parent and child are read from one node, if that member is as good as any (L1013)."""
+    element, follows = element_in(result), [OLD.entry.before[cparent].focus_slot]
+    return element is None or has_a_permitted_focus(
+        on, "result.cluster", element, follows, "the parent's focus at the call"
+    )
+
+
+def a_supplied_cluster_is_returned(supplied: ClusterView | None, result: Created, OLD: Old) -> Holds:
+    """This also holds after a failure. It keeps its references."""
+    _, cluster = result
+    if supplied is None:
+        return True
+    if cluster is not supplied:
+        found = "NULL" if cluster is None else f"cluster {cluster.id}"
+        return Breach(Stage.RESULT, "result.cluster", found, f"cluster {supplied.id}, the supplied one")
+    return equal(Stage.RESULT, "cluster.refs", supplied.refs, OLD.entry.before[supplied].refs)
+
+
+def only_success_returns_a_new_cluster(supplied: ClusterView | None, result: Created) -> Holds:
+    """Without a supplied cluster, a failure returns NULL."""
+    error, cluster = result
+    if supplied is not None or bool(error) == (cluster is None):
+        return True
+    found, allowed = ("a cluster", "NULL") if error else ("NULL", "a cluster")
+    return Breach(Stage.RESULT, "result.cluster", found, f"{allowed}, because result.error is {error}")
+
+
+def a_new_element_is_locked_and_belongs_to_the_pfs_of_the_parent(
+    cparent: ClusterView, supplied: ClusterView | None, result: Created
+) -> Holds:
+    """It has one reference and the parent's number of slots. Its `ddflag` is 1 for inodes, and otherwise 0."""
+    element, name = element_in(result), "result.cluster"
+    if supplied is not None or element is None:
+        return True
+    is_locked = is_locked_if(name, element, must_be_locked=True)
+    return is_derived(name, element, cparent) and is_locked and has_its_ddflag(name, element)
 
 
 # ---- rename and delete
@@ -169,28 +233,42 @@ def keys(cluster: ClusterView) -> set[Key]:
 
 def each_writable_member_is_under_the_parent_at_the_new_key(
     on: RunnerView, cparent: ClusterView, cluster: ClusterView, flags: int, key: Key | None, result: int, OLD: Old
-) -> bool:
-    """On success, each was moved with the caller's flags. It has its old key only if no other was given."""
+) -> Holds:
+    """On success, each was moved with the caller's flags. It has its old key only if no other was given.
+
+    `chain_rename` returns nothing. It has failed if the chain is not under the parent's slot, or that has an error.
+    """
     if result != 0:
         return True
     members = writable_members(on, cluster)
     expected = {key} if key else OLD.keys or keys(cluster)  # all members may have been late
-    return _are_attached(members, cparent, expected) and have_taken(members, "rename", (flags,), OLD)
+    return have_taken(members, "rename", {"flags": flags}, OLD) and _are_attached(members, cparent, expected)
 
 
 def a_member_that_fails_leaves_the_parent_too(
     on: RunnerView, cparent: ClusterView, cluster: ClusterView, OLD: Old
-) -> bool:
-    """Its directory lacks the element, so it must not vote on that directory again. A mark does as well."""
+) -> Holds:
+    """If another node took the element, this one must not vote on the directory again. A mark does as well."""
     members, parents = sound_members(on.semantics, cluster), sound_members(on.semantics, cparent)
-    return not taking_slots(cluster, OLD) or all((slot in members) == (slot in parents) for slot in OLD.able)
+    for slot in OLD.able if taking_slots(cluster, OLD) else ():
+        if (slot in members) != (slot in parents):
+            found = f"sound only in {'cluster' if slot in members else 'cparent'}"
+            return Breach(Stage.MARKS, f"slot {slot}", found, "sound in both clusters, or in neither")
+    return True
 
 
-def each_writable_member_is_deleted(on: RunnerView, cluster: ClusterView, flags: int, result: int, OLD: Old) -> bool:
-    """On success, each was detached with the caller's flags, and its parent has no error."""
-    return result != 0 or have_taken(writable_members(on, cluster), "delete", (flags,), OLD)
+def each_writable_member_is_deleted(on: RunnerView, cluster: ClusterView, flags: int, result: int, OLD: Old) -> Holds:
+    """On success, each member that is still writable was detached with the caller's flags.
+
+    `chain_delete` returns nothing. It has failed if the chain still has a parent, or that parent has an error.
+    """
+    return result != 0 or have_taken(writable_members(on, cluster), "delete", {"flags": flags}, OLD)
 
 
-def only_writable_children_of_the_parent_are_deleted(OLD: Old) -> bool:
+def only_writable_children_of_the_parent_are_deleted(OLD: Old) -> Holds:
     """A deletion also changes the parent, so that must be writable on the node (L1085)."""
-    return all(chain in OLD.able.values() for chain in OLD.entry.last_calls("delete"))
+    for chain in OLD.entry.last_calls("delete"):
+        if chain not in OLD.able.values():
+            allowed = f"left out, because only the slots {set_text(OLD.able)} are writable children"
+            return Breach(Stage.CALLS, f"chain_delete of {chain_text(chain)}", "called", allowed)
+    return True

@@ -1,16 +1,20 @@
-"""The rules of every write (C31, C83).
+"""The clauses of every write (C31, C83).
 
-Each operation adds two rules. On success, every member that is still writable has the change. And a writable member
-leaves only if it has failed. Together they say that a write reaches every accepted member that has not failed.
+Each writable member is tried, and leaves only if it has failed. Each operation adds that on success, every member that
+is still writable has the change. Together they say that a write reaches every accepted member that has not failed.
 """
 
 from collections.abc import Mapping
+from typing import Final
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, can_be_written, members_of
+from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, error_text, flags_text, set_text
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, members_of
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import are_enough, is_resolved, writable_slots
-from hammer2_spec.original.semantics import SEED
-from hammer2_spec.vocabulary import CLUSTER_WROK, Error, PfsType
+from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
+from hammer2_spec.original.quorum_rules import are_enough, slots_with, writable_slots
+from hammer2_spec.vocabulary import CLUSTER_WROK, ChainFlag, Error
+
+_WRITES: Final = ("modify", "resize", "rename", "delete")
 
 
 def writable_members(on: RunnerView, cluster: ClusterView, cparent: ClusterView | None = None) -> dict[int, ChainView]:
@@ -26,11 +30,21 @@ def writable_children(on: RunnerView, cluster: ClusterView, cparent: ClusterView
     return {slot: chain for slot, chain in members.items() if chain.parent is cparent.array[slot].chain}
 
 
-def have_taken(members: Mapping[int, ChainView], name: str, arguments: tuple[object, ...], old: Old) -> bool:
-    """Return whether each member has completed a call of the chain layer with these arguments."""
+def lacks_the_write(slot: int) -> Breach:
+    """Describe a member that counts as written, although it is not."""
+    return Breach(Stage.MEMBERS, f"slot {slot}", "still writable, without the change", "written, removed or marked")
+
+
+def have_taken(members: Mapping[int, ChainView], name: str, arguments: Mapping[str, object], old: Old) -> Holds:
+    """Require that each member has completed a call of the chain layer with these arguments."""
     calls = old.entry.last_calls(name)
-    done = [chain for chain, call in calls.items() if call.arguments == arguments and not call.has_failed]
-    return all(chain in done for chain in members.values())
+    for slot, chain in members.items():
+        if chain not in calls or calls[chain].has_failed:
+            return lacks_the_write(slot)
+        for (argument, expected), found in zip(arguments.items(), calls[chain].arguments, strict=True):
+            if found != expected:
+                return Breach(Stage.CALLS, f"`{argument}` of chain_{name} on {chain_text(chain)}", found, expected)
+    return True
 
 
 def granted_access(old: Old) -> int:
@@ -41,74 +55,143 @@ def granted_access(old: Old) -> int:
     return granted
 
 
-def a_writable_member_leaves_only_if_it_fails(cluster: ClusterView, OLD: Old) -> bool:
-    """``OLD.able`` has the members that could take the write."""
-    failed = [call.target for call in OLD.entry.calls("modify", "resize", "rename", "delete") if call.has_failed]
-    return all(
-        chain in failed or (cluster.array[slot].chain is chain and not chain.error) for slot, chain in OLD.able.items()
-    )
-
-
-def a_write_fails_exactly_if_it_loses_its_access(cluster: ClusterView, result: int, OLD: Old) -> bool:
-    """Hard access does not replace lost soft access. The result of a failure is the cluster's error, or INCOMPLETE."""
-    if cluster.flags & granted_access(OLD):
-        return result == 0
-    return result == error_of_a_refusal(cluster)
-
-
 def taking_slots(cluster: ClusterView, old: Old) -> set[int]:
     """Return the members whose last call has succeeded."""
-    calls = {call.target: call for call in old.entry.calls("modify", "resize", "rename", "delete")}
+    calls = {call.target: call for call in old.entry.calls(*_WRITES)}
     members = old.entry.before[cluster].members
     return {slot for slot, chain in members.items() if chain in calls and not calls[chain].has_failed}
 
 
-def a_write_fails_exactly_if_too_few_members_take_it(
-    on: RunnerView, cluster: ClusterView, result: int, OLD: Old
-) -> bool:
-    """The cluster then loses its access, unless the write has changed none of the members that are still writable."""
-    if a_write_fails_exactly_if_it_loses_its_access(cluster, result, OLD):
-        return True
-    failed = [call.target for call in OLD.entry.calls("modify", "resize", "rename", "delete") if call.has_failed]
-    is_hopeless = not are_enough(on, cluster, [slot for slot, chain in OLD.able.items() if chain not in failed])
-    is_unchanged = taking_slots(cluster, OLD).isdisjoint(writable_slots(on, cluster))
-    return is_hopeless and is_unchanged and result == error_of_a_refusal(cluster)
+def _sound_slots(old: Old) -> set[int]:
+    """Return the members that could take the write, which ``OLD.able`` has, unless their call has failed."""
+    failed = [call.target for call in old.entry.calls(*_WRITES) if call.has_failed]
+    return {slot for slot, chain in old.able.items() if chain not in failed}
 
 
 def error_of_a_refusal(cluster: ClusterView) -> int:
-    """Return the error that a call reports if the cluster cannot serve it."""
+    """Return the error that the reference reports if the cluster cannot serve a call."""
     return cluster.error or Error.INCOMPLETE
 
 
-def the_cluster_is_resolved_and_keeps_its_focus(on: RunnerView, cluster: ClusterView, OLD: Old) -> bool:
-    """The focus moves only if another member is now better. A write without access may be refused without a vote."""
-    before = OLD.entry.before[cluster]
-    return is_resolved(on, cluster, before.focus_slot) or (not granted_access(OLD) and before.still_describes(cluster))
+def every_writable_member_is_tried(on: RunnerView, cluster: ClusterView, OLD: Old) -> Holds:
+    """A write may stop early only if too few members are left for it to succeed.
 
-
-def the_parent_is_resolved_and_keeps_its_focus(on: RunnerView, cparent: ClusterView, OLD: Old) -> bool:
-    """The focus stays in its slot, also if that slot has moved to another block."""
-    return the_cluster_is_resolved_and_keeps_its_focus(on, cparent, OLD)
-
-
-def success_leaves_write_access(cluster: ClusterView, result: int) -> bool:
-    """The caller may go on writing."""
-    return result != 0 or can_be_written(cluster)
-
-
-def success_marks_every_node_that_lacks_the_write(on: RunnerView, cluster: ClusterView, result: int) -> bool:
-    """Where a master is written, each master and slave is written, late or marked. The same goes for soft members."""
-    if result != 0 or cluster.pmp is None:
+    With a parent, the slot must be writable there too. For `resize` and `delete`, it must hold the member's parent.
+    """
+    sound = _sound_slots(OLD)
+    untried = sound - taking_slots(cluster, OLD)
+    if not untried or not are_enough(on, cluster, sound):
         return True
-    written = writable_slots(on, cluster)
-    for roles in (PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE):
-        nodes = {slot for slot, role in enumerate(cluster.pmp.pfs_types) if role in roles}
-        lacking = [slot for slot in nodes.difference(written, cluster.pmp.behind) if not cluster.array[slot].owes]
-        if lacking and nodes.intersection(written):
-            return False
+    allowed = f"{set_text(OLD.able)}, the writable ones"
+    return Breach(Stage.CALLS, "the set of slots that got the call", set_text(OLD.able.keys() - untried), allowed)
+
+
+def a_writable_member_leaves_only_if_it_fails(cluster: ClusterView, OLD: Old) -> Holds:
+    """A member that can take the write, and whose call has not failed, stays without an error, even after a failure."""
+    for slot in sorted(_sound_slots(OLD)):
+        chain: ChainView = OLD.able[slot]
+        found = cluster.array[slot].chain
+        if found != chain:
+            return Breach(Stage.MEMBERS, f"slot {slot} of cluster", chain_text(found), chain_text(chain))
+        if chain.error:
+            return Breach(Stage.MEMBERS, f"`error` of {chain_text(chain)}", error_text(chain.error), 0)
     return True
 
 
-def the_result_is_0_without_repairs(on: RunnerView, result: int) -> bool:
-    """The C function returns nothing."""
-    return on.semantics != SEED or (result == 0 and type(result) is int)
+def a_write_fails_exactly_if_it_loses_its_access(cluster: ClusterView, result: int, OLD: Old) -> Holds:
+    """The access is WRHARD or WRSOFT, as all arguments had it at the call. Hard access does not replace soft access."""
+    granted = granted_access(OLD)
+    if bool(cluster.flags & granted) == (result == 0):
+        return True
+    if result != 0:
+        allowed = f"0, because the cluster still has {flags_text(granted)}"
+    elif granted:
+        allowed = f"an error, because the cluster has lost {flags_text(granted)}"
+    else:
+        allowed = "an error, because the arguments had no write access in common"
+    return Breach(Stage.RESULT, "the returned error", error_text(result), allowed)
+
+
+def a_write_fails_exactly_if_too_few_members_take_it(
+    on: RunnerView, cluster: ClusterView, result: int, OLD: Old
+) -> Holds:
+    """It succeeds exactly if the cluster still has the WRHARD or WRSOFT that all arguments had at the call.
+
+    A write that too few members can take may also fail and leave the access, if it has changed no writable member.
+    """
+    is_hopeless = result != 0 and not are_enough(on, cluster, _sound_slots(OLD))
+    if is_hopeless and taking_slots(cluster, OLD).isdisjoint(writable_slots(on, cluster)):
+        return True
+    return a_write_fails_exactly_if_it_loses_its_access(cluster, result, OLD)
+
+
+def needs_no_vote(cluster: ClusterView, old: Old) -> bool:
+    """Return whether a write had no access, and has left the cluster as it was."""
+    return not granted_access(old) and old.entry.before[cluster].still_describes(cluster)
+
+
+def _keeps_its_focus(on: RunnerView, name: str, cluster: ClusterView, old: Old) -> Holds:
+    follows = [old.entry.before[cluster].focus_slot]
+    return needs_no_vote(cluster, old) or has_a_permitted_focus(on, name, cluster, follows, "its focus at the call")
+
+
+def a_written_cluster_is_resolved(on: RunnerView, cluster: ClusterView, OLD: Old) -> Holds:
+    """It has the verdict of a vote that follows the marks and removals. A write without access need not vote."""
+    return needs_no_vote(cluster, OLD) or has_the_flags_of_a_vote(on, "cluster", cluster)
+
+
+def a_written_cluster_keeps_its_focus(on: RunnerView, cluster: ClusterView, OLD: Old) -> Holds:
+    """The focus moves only if that member has left, or another is now better."""
+    return _keeps_its_focus(on, "cluster", cluster, OLD)
+
+
+def the_parent_of_a_write_is_resolved(on: RunnerView, cparent: ClusterView, OLD: Old) -> Holds:
+    """The new marks count there too, also after a failure. A write without access need not vote."""
+    return needs_no_vote(cparent, OLD) or has_the_flags_of_a_vote(on, "cparent", cparent)
+
+
+def the_parent_of_a_write_keeps_its_focus(on: RunnerView, cparent: ClusterView, OLD: Old) -> Holds:
+    """The focus stays in its slot if that is as good as any, also if the slot has moved to another block."""
+    return _keeps_its_focus(on, "cparent", cparent, OLD)
+
+
+# ---- the members that no write may reach
+
+
+def rejected_members(on: RunnerView, cluster: ClusterView) -> dict[int, object]:
+    """Return the state of each member that must not be written, by slot."""
+    return {slot: _written_state(cluster.array[slot].chain) for slot in _rejected_slots(on, cluster)}
+
+
+def rejected_children(on: RunnerView, cparent: ClusterView, supplied: ClusterView | None) -> dict[int, object]:
+    """Return the state of an element in each slot where it must not be created or attached."""
+    if supplied is None:
+        return dict.fromkeys(_rejected_slots(on, cparent))
+    slots = _rejected_slots(on, cparent) + _rejected_slots(on, supplied)
+    return {slot: _written_state(supplied.array[slot].chain) for slot in slots if not supplied.array[slot].owes}
+
+
+def only_accepted_members_are_written(cluster: ClusterView, OLD: Old) -> Holds:
+    """A slave, and a member that no vote trusts, keeps its key, parent, size, methods, data, MODIFIED and DELETED."""
+    for slot, state in OLD.rejected.items():
+        item = cluster.array[slot]  # the lock no longer protects a member that is leaving
+        if item.chain is not None and not item.owes and _written_state(item.chain) != state:
+            return Breach(Stage.CALLS, f"the member in slot {slot}", "written", "unchanged, because it is not writable")
+    return True
+
+
+def _rejected_slots(on: RunnerView, cluster: ClusterView) -> list[int]:
+    accepted = slots_with(on, cluster, CLUSTER_WROK)
+    items = cluster.array[: cluster.nchains]
+    if not accepted and any(item.owes for item in items):
+        return []  # the pending replies may still complete a quorum
+    return [slot for slot, item in enumerate(items) if slot not in accepted and item.chain and not item.owes]
+
+
+def _written_state(chain: ChainView | None) -> object:
+    """Return the parts of a chain that a write changes."""
+    if chain is None:
+        return None
+    flags = chain.flags & (ChainFlag.MODIFIED | ChainFlag.DELETED)
+    data = None if chain.data is None else chain.data.copy()
+    return flags, chain.parent, chain.bref.key, chain.bref.methods, chain.bytes, data

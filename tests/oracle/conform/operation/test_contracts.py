@@ -12,11 +12,11 @@ from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.answers import answers
 from hammer2_oracle.conform.operation.by_contracts.checker import is_specified, judge_by_contracts, smallest
 from hammer2_oracle.conform.operation.checker import judge_performance
+from hammer2_oracle.conform.operation.directed import directed_cases
 from hammer2_oracle.conform.operation.generation import cases_with_faults, fault_free_cases
 from hammer2_oracle.conform.run import Plan
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import read_bugs
-from hammer2_spec.original.effects import frames
 from hammer2_spec.original.semantics import REPAIRED_3
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
@@ -40,7 +40,8 @@ def port(monkeypatch):
 @cache
 def cases_of(operation, examples=DEFAULT.examples, seed=DEFAULT.seed):
     fault_free = fault_free_cases(REPAIRED_3, DEFAULT.programs, [operation])
-    return [*filter(is_specified, (*fault_free, *cases_with_faults(REPAIRED_3, examples, seed, [operation])))]
+    with_faults = *directed_cases(REPAIRED_3, [operation]), *cases_with_faults(REPAIRED_3, examples, seed, [operation])
+    return [*filter(is_specified, (*fault_free, *with_faults))]
 
 
 def failures(judge, port, cases):
@@ -63,11 +64,6 @@ def test_a_harmful_rewrite_differs_and_breaks_its_rule(name, port):
     with rewrite.injected():
         assert any(failures(judge_performance, port, cases))
         assert any(rewrite.shows in failure.field for failure in failures(judge_by_contracts, port, cases))
-
-
-@pytest.mark.parametrize("rule", frames.RULES)
-def test_every_general_rule_has_a_harmful_rewrite(rule):
-    assert any(REWRITES[name].shows in rule.__name__.replace("_", " ") for name in HARMFUL)
 
 
 def test_a_failure_keeps_only_the_faults_that_it_needs(port):

@@ -86,9 +86,14 @@ def test_a_failure_is_saved_reported_and_replayed():
     [saved] = report["divergences"]
     assert (report["status"], saved["field"], saved["stable"]) == (1, "a failed snapshot is destroyed", True)
     messages = [result.message for suite in JUnitXml.fromfile("junit.xml") for case in suite for result in case.result]
-    assert any(saved["field"] in message for message in messages)
+    clause = saved["clause"]
+    assert saved["got"] == f"{clause['subject']} is {clause['found']}; it must be {clause['allowed']}"
+    assert any(clause["name"] in message and saved["got"] in message for message in messages)
     assert saved["field"] in Path("page.html").read_text()
-    assert run("replay", "saved").exit_code == 1
+    replayed = run("replay", "saved")
+    assert replayed.exit_code == 1
+    assert all(part in replayed.stdout for part in (saved["got"], *saved["in_the_reference"]))
+    assert json.loads(run("replay", "--json", "saved").stdout)["divergences"][0]["clause"] == clause
     build("H2O_SNAPSHOT", *NO_HASH, *LOCAL_IDS)
     assert run("replay", "saved").exit_code == 0
     assert conform(CONTRACTS)["status"] == 0

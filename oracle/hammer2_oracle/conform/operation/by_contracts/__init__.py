@@ -2,7 +2,8 @@
 
 The test cases are those of the exact comparison. ``model`` rebuilds the chain layer from a case, and ``live_calls``
 answers the port from it. ``performance`` puts the port in place of the body of the reference's function, so that the
-function's postconditions judge it. ``checker`` runs and shrinks a case.
+function's postconditions judge it. ``clauses`` lists those, and ``endings`` describes a reply that breaks one.
+``checker`` runs and shrinks a case.
 """
 
 from typing import Final

@@ -1,6 +1,7 @@
 """Perform a port's calls on the model of the chain layer, and log them for the contracts."""
 
 from collections.abc import Coroutine, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final, TypeVar, cast
 
 import msgspec
@@ -11,14 +12,23 @@ from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Iocb
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_oracle.conform.operation.by_contracts.clauses import (
+    ENDS,
+    KNOWN_OBJECTS,
+    RIGHT_ARGUMENTS,
+    Broken,
+    broken,
+    of_the_chain_layer,
+)
 from hammer2_oracle.conform.operation.by_contracts.model import RebuiltModel
 from hammer2_oracle.conform.operation.case import MAX_CALLS, NOTHING, ModelledCase
-from hammer2_oracle.conform.operation.checker import SAID
+from hammer2_oracle.conform.operation.checker import SAID, in_json
 from hammer2_oracle.conform.operation.notices import Notices, name_of, read_error
 from hammer2_oracle.conform.port.messages import AskedCall, Delivered
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import VDIR, Diverged, blockref_record, unpack
 from hammer2_oracle.operations.recorder import Recording
+from hammer2_spec.original.breach import chain_text
 from hammer2_spec.original.cluster_rules import owner_of
 from hammer2_spec.original.effects.entry import Call
 from hammer2_spec.original.semantics import Semantics
@@ -26,32 +36,20 @@ from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, INODE_BYTES, OFF_MASK_RADIX,
 
 Thing = TypeVar("Thing")
 
-ENDS: Final = "an operation ends"
-KNOWN_OBJECTS: Final = "only objects that exist are named"
-RIGHT_ARGUMENTS: Final = "a call has the arguments that its layer needs"
 MAX_UUIDS: Final = 100
 """One byte stands for an id, and must differ from the bytes of the model's own ids."""
-
-
-class Broken(Exception):
-    """A message breaks a rule, so the model cannot follow it."""
-
-    def __init__(self, rule: str, detail: str = "") -> None:
-        super().__init__(rule, detail)
-        self.rule: Final = rule
-        self.detail: Final = detail
 
 
 def named(kind: str, objects: Sequence[Thing] | Mapping[int, Thing], number: int | None) -> Thing:
     """Return the object that a port names. Raise Broken."""
     if number is None or number not in (objects if isinstance(objects, Mapping) else range(len(objects))):
-        raise Broken(KNOWN_OBJECTS, f"the {kind} is NULL" if number is None else f"there is no {kind} {number}")
+        raise broken(KNOWN_OBJECTS, f"the {kind}", "NULL" if number is None else f"number {number}", "one that exists")
     return objects[number]
 
 
-def _require(condition: object, detail: str) -> None:
+def _require(condition: object, subject: str, found: object, allowed: object) -> None:
     if not condition:
-        raise Broken(RIGHT_ARGUMENTS, detail)
+        raise broken(RIGHT_ARGUMENTS, subject, found, allowed)
 
 
 class LiveCalls:
@@ -60,8 +58,8 @@ class LiveCalls:
     def __init__(self, case: ModelledCase, semantics: Semantics) -> None:
         self.model: Final = RebuiltModel(case)
         self._arguments: Final = case.question.args
-        self._recording: Final = Recording(self.model)
-        self.log: Final = CallLog(cast(ChainLayer, self._recording))
+        self.recording: Final = Recording(self.model)
+        self.log: Final = CallLog(cast(ChainLayer, self.recording))
         self.on: Final = Sequential(cast(ChainLayer, self.log), semantics)
         self.notices: Final = Notices()
         self.answered: Final[list[records.AnyCall]] = []
@@ -81,27 +79,39 @@ class LiveCalls:
         """Return the effects of a message. Raise Diverged after too many."""
         self._messages += 1
         if self._messages > MAX_CALLS:
-            self.broken = self.broken or Broken(ENDS, f"it has made {MAX_CALLS:,} calls")
-            raise Diverged(ENDS, None, None)
+            self.broken = self.broken or broken(ENDS, "the number of calls", "unlimited", f"at most {MAX_CALLS:,}")
+            raise Diverged(ENDS.name, None, None)
         of_a_notice = self.notices.answer(said)
         if self.broken is None:
             try:
                 return self._answer(said) if of_a_notice is None else self._note(said) or of_a_notice
-            except Broken as broken:
-                self.broken = Broken(broken.rule, f"{broken.detail}, in {msgspec.json.encode(said).decode()}")
+            except Broken as error:
+                subject = f"in {in_json(said)}, {error.breach.subject}"
+                self.broken = Broken(error.clause, replace(error.breach, subject=subject))
         return NOTHING.get(SAID[type(said)], {}) if of_a_notice is None else of_a_notice
 
     def _answer(self, said: AskedCall) -> dict[str, Any]:
+        earlier = {chain.id: (chain.refs, chain.locks, chain.parent) for chain in self._named_chains(said)}
         started = self._start(said)
         if isinstance(started, Coroutine):
             self.on.run(started)
-        effects = started if isinstance(started, records.Changes) else self._recording.take_effects()
+        effects = started if isinstance(started, records.Changes) else self.recording.take_effects()
         fields: dict[str, Any] = structs.asdict(said) | ({"fx": effects} if effects else {})
         self.answered.append(SAID[type(said)](**fields))
         if self.model.misuses:
-            rule, _, chain = self.model.misuses[0].partition(" (")
-            self.broken = Broken(rule, f"{name_of(said)} of {chain.rstrip(')')}")
+            assumption, _, chain = self.model.misuses[0].partition(" (")
+            states = [
+                f"chain {number} has refs {refs}, locks {locks} and the parent {chain_text(parent)}"
+                for number, (refs, locks, parent) in earlier.items()
+            ]
+            found = " ".join(["called", *(f"while {state}" for state in states)])
+            allowed = f"preceded by calls that make this true of {chain.rstrip(')')}, or left out: {assumption}"
+            self.broken = broken(of_the_chain_layer(assumption), name_of(said), found, allowed)
         return {} if effects is UNSET else msgspec.to_builtins(effects)
+
+    def _named_chains(self, said: AskedCall) -> list[Chain]:
+        numbers = (getattr(said, field, -1) for field in ("chain", "parent"))
+        return [self.model.chains[number] for number in numbers if number in range(len(self.model.chains))]
 
     def _chain(self, number: int | None) -> Chain:
         return named("chain", self.model.chains, number)
@@ -112,7 +122,9 @@ class LiveCalls:
     def _parent_slot(self, number: int | None) -> ClusterItem:
         """The protocol names only the parent's chain, but the contracts tell the calls apart by its slot."""
         parent = self._chain(number)
-        _require(owner_of(parent) in self._parent_slots, "the parent is no block of the caller's directory")
+        _require(
+            owner_of(parent) in self._parent_slots, "the parent", chain_text(parent), "the chain in a slot of cparent"
+        )
         slot = self._parent_slots[owner_of(parent)]
         slot.chain = parent
         return slot
@@ -135,7 +147,7 @@ class LiveCalls:
     # ---- the kernel
 
     def _kmalloc(self, call: records.Kmalloc) -> None:
-        _require(call.cluster == self.model.made, f"the next cluster has the number {self.model.made}")
+        _require(call.cluster == self.model.made, "the new cluster's number", call.cluster, self.model.made)
         self.log.kmalloc()
 
     def _kfree(self, call: records.Kfree) -> None:
@@ -152,8 +164,8 @@ class LiveCalls:
 
     def _uuidgen(self, call: records.Uuidgen) -> records.Filled:
         """The port stores the ids itself, in a chain or in a variable."""
-        _require(self.model.uuids + call.count <= MAX_UUIDS, f"an operation may draw at most {MAX_UUIDS} ids")
         self.model.uuids += call.count
+        _require(self.model.uuids <= MAX_UUIDS, "the number of ids", self.model.uuids, f"at most {MAX_UUIDS}")
         return records.Filled(byte=self.model.uuids - call.count + 1)
 
     # ---- chains
@@ -167,14 +179,16 @@ class LiveCalls:
 
     def _require_passed_on(self, call: records.AnyCall, *names: str) -> None:
         for name in names:
-            _require(getattr(call, name) == self._arguments.get(name), f"{name} is not the caller's")
+            found, given = getattr(call, name), self._arguments.get(name)
+            _require(found == given, name, found, f"{given}, the caller's")
 
     def _require_attachable(self, number: int | None, parent: ClusterItem) -> Chain:
         chain = self._chain(number)
         element = self.model.clusters.get(self._arguments.get("cluster", -1))
         is_member = element is not None and element.slot_of(chain) is not None
+        node = deref(parent.chain).hmp
         _require(
-            is_member and chain.hmp == deref(parent.chain).hmp, "the chain is not the element on the parent's node"
+            is_member and chain.hmp == node, "the chain", chain_text(chain), f"the cluster's member on node {node}"
         )
         return chain
 
@@ -190,8 +204,8 @@ class LiveCalls:
         chain = self._require_attachable(call.chain, parent)
         bref = None if call.bref is None else Blockref(*structs.astuple(call.bref))
         if bref is not None:  # the chain layer takes the type and the size from there
-            is_alike = bref.type == chain.bref.type and not (bref.data_off ^ chain.bref.data_off) & OFF_MASK_RADIX
-            _require(is_alike, "the blockref lacks the chain's type or size")
+            found, own = ((each.type, each.data_off & OFF_MASK_RADIX) for each in (bref, chain.bref))
+            _require(found == own, "(type, size radix) of the blockref", found, f"{own}, as in the chain")
         return self.log.rename(parent, chain, bref, call.flags)
 
     def _chain_resize(self, call: records.ChainResize) -> object:
@@ -206,7 +220,7 @@ class LiveCalls:
         if shown is None:
             self._unshown_flushes.append(chain)
         else:
-            _require(shown.chain == call.chain, "the notice before it names another chain")
+            _require(shown.chain == call.chain, "the chain in the notice before it", shown.chain, call.chain)
             self._log_flush(chain, unpack(shown.data), shown.bref)
 
     def _log_flush(self, chain: Chain, data: bytearray | None, bref: records.BlockrefRecord) -> None:
@@ -221,7 +235,7 @@ class LiveCalls:
     # ---- inodes
 
     def _inode_repoint(self, call: records.InodeRepoint) -> None:
-        _require(call.pip is None, "the inode must keep its parent")
+        _require(call.pip is None, "pip", call.pip, "NULL, so that the inode keeps its parent")
         self.log.inode_repoint(named("inode", self.model.inodes, call.ip), self._cluster(call.cluster))
 
     def _vsetisdirty(self, call: records.Vsetisdirty) -> None:
@@ -230,8 +244,11 @@ class LiveCalls:
     def _inode_create(self, call: records.InodeCreate) -> object:
         name = self._arguments.get("name", "")
         node = named("device", self.model.nodes, None if call.dip is None else int(call.dip.removeprefix("iroot:")))
-        is_as_asked = (call.va_type, call.va_mode, call.name_len) == (VDIR, 0o755, len(name.encode()))
-        _require(is_as_asked and call.cluster is None, "it must be a new directory with mode 0755 and the given name")
+        found, asked = (
+            (call.va_type, call.va_mode, call.name_len, call.cluster),
+            (VDIR, 0o755, len(name.encode()), None),
+        )
+        _require(found == asked, "(va_type, va_mode, name_len, cluster)", found, asked)
         return self.log.inode_create(node.number, name, call.flags)
 
     def _inode_unlock_ex(self, call: records.InodeUnlockEx) -> None:
@@ -248,10 +265,12 @@ class LiveCalls:
             if (chain.hmp, chain.bref.data_off, chain.bytes) == (call.hmp, call.data_off, call.bytes):
                 self.reads.append(self._control_block(chain, slot, read_error(call.data_off)))
                 return self._control_block(chain, slot)
-        raise Broken(RIGHT_ARGUMENTS, "no member has this device, offset and size")
+        raise broken(
+            RIGHT_ARGUMENTS, "(hmp, data_off, bytes)", (call.hmp, call.data_off, call.bytes), "those of a member"
+        )
 
     def _io_getblk(self, call: records.IoGetblk) -> None:
-        _require(not self.reads, "a cluster has only one control block")
+        _require(not self.reads, "the control block", "in use by an earlier read", "used for one read at a time")
         self.log.calls.append(Call("io_getblk", self._begin_read(call)))
 
     def _callback(self, call: records.Callback) -> None:

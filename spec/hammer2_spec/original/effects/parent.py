@@ -1,0 +1,168 @@
+"""The effects of parent. Its argument ``cluster`` is the child, and its result the parent."""
+
+from collections.abc import Hashable, Mapping
+from typing import NamedTuple
+
+from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, same_slots
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
+from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.original.effects.life_cycle import has_its_ddflag
+from hammer2_spec.original.effects.locking import are_locked_as
+from hammer2_spec.original.effects.searches import element_of, votes_text, winning_slots
+from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote, is_refused
+from hammer2_spec.vocabulary import BrefFlag, Resolve
+
+# ---- the locks
+
+
+def no_child_is_held_while_the_first_parent_is_locked(cluster: ClusterView, OLD: Old) -> Holds:
+    """All members that have a parent are unlocked first, on all nodes together. Otherwise two clients can deadlock."""
+    held = {chain for chain in chains_of(cluster) if chain.parent is not None}
+    for chain, _, locks in OLD.entry.gains():
+        if locks > 0:
+            break
+        if locks < 0:
+            held.discard(chain)
+    if not held:
+        return True
+    first = min(held, key=lambda chain: chain.id)
+    return Breach(Stage.CALLS, chain_text(first), "still locked at the first chain_lock", "unlocked before it")
+
+
+def parent_and_child_are_loaded_and_locked_exclusively(cluster: ClusterView, result: ClusterView, OLD: Old) -> Holds:
+    """Both are locked with ALWAYS. A member without a parent keeps the lock that it had."""
+    parents = members_of(result)
+    children = [chain for slot, chain in members_of(cluster).items() if slot in parents]
+    return are_locked_as([*children, *parents.values()], Resolve.ALWAYS, OLD)
+
+
+def each_slot_holds_the_parent_of_its_member(cluster: ClusterView, result: ClusterView) -> Holds:
+    """This holds after the locks are granted, even if another client has moved the member meanwhile (L1235)."""
+    children = members_of(cluster)
+    for slot, above in members_of(result).items():
+        if slot in children and above is not children[slot].parent:
+            allowed = f"{chain_text(children[slot].parent)}, the present parent of {chain_text(children[slot])}"
+            return Breach(Stage.CALLS, f"slot {slot} of result", chain_text(above), allowed)
+    return True
+
+
+# ---- the vote on the directory
+
+
+def _directory_of(above: ChainView) -> Hashable:
+    above = rules.owner_of(above)
+    return None if above.bref.flags & BrefFlag.PFSROOT else element_of(above)  # a root's key differs between nodes
+
+
+def votes_on_the_directory(
+    on: RunnerView, cluster: ClusterView, members: Mapping[int, ChainView]
+) -> dict[int, Hashable]:
+    """Return the directory of each unmarked member that has a readable parent."""
+    marked = rules.marked_slots(on.semantics, cluster)
+    parents = {slot: chain.parent for slot, chain in members.items() if chain.parent is not None and slot not in marked}
+    return {slot: _directory_of(above) for slot, above in parents.items() if not rules.own_error(on.semantics, above)}
+
+
+class _Ballot(NamedTuple):
+    votes: dict[int, Hashable]
+    foci: list[int | None]
+    """The foci of the child under which the vote ends in this way."""
+    is_agreed: bool
+    outvoted: set[int]
+
+    def reason(self, cluster: ClusterView) -> str:
+        return f"because {votes_text(cluster, self.foci[0], self.votes)}"
+
+
+def _ballot(on: RunnerView, cluster: ClusterView, result: ClusterView, old: Old) -> _Ballot:
+    """Several foci may be permitted, and may decide differently. Take the outcome that the call has had, if any."""
+    members = old.entry.before[cluster].members
+    votes = votes_on_the_directory(on, cluster, members)
+    ballots: dict[tuple[int, ...], _Ballot] = {}
+    for focus in dict.fromkeys(old.focus_slots):
+        winners = winning_slots(on, cluster, focus, votes)
+        outvoted = votes.keys() - winners if winners else set()
+        ballots.setdefault(tuple(winners), _Ballot(votes, [], bool(winners), outvoted)).foci.append(focus)
+    departed = members.keys() - members_of(cluster).keys()
+    return max(ballots.values(), key=lambda each: (each.outvoted == departed, each.is_agreed == (not result.error)))
+
+
+def a_parent_without_an_agreed_directory_is_refused(
+    on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old
+) -> Holds:
+    """Every unmarked member whose parent is sound votes, whatever its own tid, error or role is.
+
+    The answer is the type, key, keybits and size of the parent or, for a block table, of its inode. All roots of a PFS
+    count as equal. It wins with a majority of all masters or, if the child's focus decides alone, with that focus.
+    """
+    ballot = _ballot(on, cluster, result, OLD)
+    return ballot.is_agreed or is_refused("result", result, ballot.reason(cluster))
+
+
+def exactly_the_members_in_another_directory_leave_the_child(
+    on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old
+) -> Holds:
+    """A member that has not voted stays. If no directory wins, all stay."""
+    ballot = _ballot(on, cluster, result, OLD)
+    staying = OLD.entry.before[cluster].members.keys() - ballot.outvoted
+    return same_slots("cluster", members_of(cluster), staying, lambda: f", {ballot.reason(cluster)}")
+
+
+def an_agreed_parent_has_a_slot_for_each_remaining_member(
+    on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old
+) -> Holds:
+    """This includes a parent with an error or a mark. Only a member without a parent leaves its slot empty."""
+    ballot = _ballot(on, cluster, result, OLD)
+    attached = {slot for slot, chain in OLD.entry.before[cluster].members.items() if chain.parent is not None}
+    return not ballot.is_agreed or same_slots(
+        "result", members_of(result), attached - ballot.outvoted, lambda: f", {ballot.reason(cluster)}"
+    )
+
+
+# ---- the verdicts
+
+
+def an_agreed_parent_is_resolved(on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old) -> Holds:
+    """It has the verdict of a vote on its own members, which may be an error."""
+    return not _ballot(on, cluster, result, OLD).is_agreed or has_the_flags_of_a_vote(on, "result", result)
+
+
+def the_parent_follows_the_focus_of_the_child(
+    on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old
+) -> Holds:
+    """It has its focus in the same slot, if that member is as good as any. All sound super-roots are equally good."""
+    foci = _ballot(on, cluster, result, OLD).foci
+    return has_a_permitted_focus(on, "result", result, foci, "the child's focus at the call")
+
+
+def the_child_is_resolved(on: RunnerView, cluster: ClusterView) -> Holds:
+    """It has the verdict of a new vote, because a member may have left, or failed when it was locked again."""
+    return has_the_flags_of_a_vote(on, "cluster", cluster)
+
+
+def the_child_keeps_its_focus(on: RunnerView, cluster: ClusterView, OLD: Old) -> Holds:
+    """The focus moves only if that member has left, or another is now better."""
+    return has_a_permitted_focus(on, "cluster", cluster, OLD.focus_slots, "its focus at the call")
+
+
+# ---- the new cluster
+
+
+def the_parent_has_the_pfs_of_the_child_or_none(cluster: ClusterView, result: ClusterView) -> Holds:
+    """If any of its chains belongs to another PFS, it is above the root. Its `pmp` is then NULL, before its vote."""
+    is_above = any(chain.pmp is not cluster.pmp for chain in chains_of(result))
+    if result.pmp is (None if is_above else cluster.pmp):
+        return True
+    found = "NULL" if result.pmp is None else "a PFS"
+    return Breach(Stage.MEMBERS, "result.pmp", found, "NULL, for super-roots" if is_above else "that of the child")
+
+
+def the_parent_has_one_reference(result: ClusterView) -> Holds:
+    """It is a new cluster."""
+    return equal(Stage.RESULT, "result.refs", result.refs, 1)
+
+
+def ddflag_of_the_parent_is_0_or_marks_inodes(result: ClusterView) -> Holds:
+    """It may be 1 only if all members are inodes."""
+    return result.ddflag == 0 or has_its_ddflag("result", result)
