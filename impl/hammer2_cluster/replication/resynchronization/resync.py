@@ -20,7 +20,7 @@ from hammer2_cluster.replication.resynchronization.node_steps import Interrupted
 from hammer2_cluster.replication.resynchronization.old_version import OldVersion
 from hammer2_cluster.replication.resynchronization.reclaim import Reclaimer
 from hammer2_cluster.replication.resynchronization.snapshot_copy import SnapshotCopy
-from hammer2_cluster.replication.resynchronization.snapshot_staging import stage_snapshots
+from hammer2_cluster.replication.resynchronization.snapshot_staging import renew_tables, stage_snapshots
 from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.replication.resynchronization.tree_copy import CheckpointSchedule, Progress, TreeCopy
 from hammer2_cluster.replication.state.actions import Action
@@ -36,7 +36,7 @@ from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import StoredChains, dirhash
-from hammer2_cluster.storage.tree.lineage import Version, committed_tid, last_write, shared_tid, write_receipt
+from hammer2_cluster.storage.tree.lineage import last_write, write_receipt
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
 from hammer2_cluster.storage.tree.promises import SOFT_WRITE
 from hammer2_spec.replication.protocol.resynchronization import needs_sync
@@ -329,13 +329,12 @@ class Resync:
         tid = self.control.now.node(self.target).copied_tid
         if not self.control.may(Action.SYNC_FINISH, self.target) or self._is_overtaken():
             raise RestartPass(Restart.OVERTAKEN)
-        old = Version(root.bref.mirror_tid, volume.header.lineage)
-        trusted_tid = min(old.tid, shared_tid(old, Version(tid, sources.lineage), [await committed_tid(volume)]))
         await checkpoint.remove(root)
         async with to_be_flushed(root):
             self._steps.require_active_pass()
             await tree_diff.replace_root(root, *deref(sources.root))
-            await tree_diff.renew_tables(root, trusted_tid)
+            if snapshots is None or not snapshots.has_renewed_tables:
+                await renew_tables(root, sources, tid)
             volume.pins.pop(self._steps, None)
             volume.header.lineage = sources.lineage
             volume.header.ancestry = sources.ancestry

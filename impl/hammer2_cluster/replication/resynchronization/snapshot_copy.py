@@ -44,8 +44,10 @@ class SnapshotCopy:
         """Intact elements on the target, by name."""
         self._data: Final[dict[Hashable, Entry]] = {}
         """The data blocks among them by their identity alone. Renames by releases up to 0.5.0 changed a file's id."""
-        self._tables: Final[dict[tuple[Entry, bytes], Entry]] = {}
-        """The indirect blocks among them, by their entry without its address, and their content."""
+        self._elements_in: Final[dict[int, tuple[Entry, ...]]] = {}
+        """The elements that each intact indirect block leads to, by its offset."""
+        self._tables: Final[dict[Entry, list[Entry]]] = {}
+        """The indirect blocks to share, by their first element."""
         self._in_snapshot: Final[set[int]] = set()
         """The offsets of the blocks that the snapshot being staged has been given. Equal elements get one each."""
         self._intact: Final[dict[int, bool]] = {}
@@ -56,6 +58,8 @@ class SnapshotCopy:
         """The keys of PFSs to remove."""
         self.is_incomplete = False
         """Whether some block had no good copy."""
+        self.has_renewed_tables = False
+        """Whether the live tables have their final tids. The pass must then not replace them: they may be shared."""
         self.copied = 0
         """Blocks written."""
 
@@ -74,13 +78,15 @@ class SnapshotCopy:
                 self._shared.setdefault(name, []).append(entry)
                 if entry.type == BrefType.DATA:
                     self._data.setdefault(identity(entry), entry)
-                elif entry.type == BrefType.INDIRECT and self._may_share_table(entry):
-                    self._tables[entry._replace(data_off=0), bytes(data)] = entry
+                elif entry.type == BrefType.INDIRECT:
+                    self._share_table(entry, children)
         return self._intact[entry.data_off]
 
-    def _may_share_table(self, entry: Entry) -> bool:
-        """A table that no block refers to yet belongs to this pass, whose last flush may replace and free it."""
-        return self._content is Content.ANY_TREE and self._volume.freemap.count(entry.data_off) > 0
+    def _share_table(self, table: Entry, children: list[Entry]) -> None:
+        elements = tuple(element for child in children for element in self._elements_in.get(child.data_off, (child,)))
+        self._elements_in[table.data_off] = elements
+        if len(elements) > 1:
+            self._tables.setdefault(elements[0], []).append(table)
 
     async def stage(self, root: Copies, pfs_type: int | None = None) -> None:
         """Write the blocks of a snapshot that the target lacks. Raises DamagedError if its directory is lost.
@@ -106,7 +112,7 @@ class SnapshotCopy:
             return None
         file = place_of_data(self._content, leading(copies), content)
         entries = [await self._element(child, file) for child in children.values()]
-        table = await self._table(entries, SET_COUNT)
+        table = await self._table(self._in_shared_tables(entries), SET_COUNT)
         return (content[:TABLE_AT] + table).ljust(INODE_BYTES, b"\0") + content[INODE_BYTES:]
 
     async def _element(self, copies: Copies, file: FileId | None) -> Entry:
@@ -146,6 +152,24 @@ class SnapshotCopy:
         block = await self._replicas.read(self._volume.hmp, candidate)
         return entry._replace(data_off=candidate.data_off) if block.is_good and block.data == content else None
 
+    def _in_shared_tables(self, elements: list[Entry]) -> list[Entry]:
+        """Replace runs of sorted elements by the target's largest tables that have exactly those in their ranges."""
+        entries: list[Entry] = []
+        start = 0
+        while start < len(elements):
+            best, best_end = elements[start], start + 1
+            for table in self._tables.get(best, ()):
+                run = self._elements_in[table.data_off]
+                end = start + len(run)
+                is_first = start == 0 or elements[start - 1].last < table.key
+                is_last = end >= len(elements) or table.last < elements[end].key
+                # Of equal tables, a snapshot's comes last. It stays anyway, while the live one may be freed.
+                if end >= best_end and is_first and is_last and tuple(elements[start:end]) == run:
+                    best, best_end = table, end
+            entries.append(best)
+            start = best_end
+        return entries
+
     async def _table(self, entries: list[Entry], capacity: int) -> bytes:
         """Pack sorted entries into a table, with indirect blocks if they are too many."""
         if len(entries) > capacity:
@@ -162,7 +186,7 @@ class SnapshotCopy:
         key = entries[0].key >> bits << bits
         tid = max(entry.mirror_tid for entry in entries)
         entry = Entry(BrefType.INDIRECT, methods, 0, bits, 0, 0, key, tid, 0, 0, check_code(methods, content))
-        return self._tables.get((entry, content)) or await self._write(content, entry, content)
+        return await self._write(content, entry, content)
 
     async def _write(self, name: Hashable, entry: Entry, content: bytes) -> Entry:
         """Stage a block, unless this pass or an interrupted one has."""

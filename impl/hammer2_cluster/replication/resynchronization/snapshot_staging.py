@@ -4,6 +4,7 @@ from contextlib import suppress
 from functools import partial
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.replication.resynchronization.reclaim import Reclaimer
 from hammer2_cluster.replication.resynchronization.sameness import Names
@@ -16,7 +17,9 @@ from hammer2_cluster.storage.files.kept import snapshots_for
 from hammer2_cluster.storage.files.replicas import Copies, leading, with_lenders
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.content import Content
+from hammer2_cluster.storage.tree.lineage import Version, committed_tid, shared_tid
 from hammer2_cluster.storage.tree.volume import entries_in
 
 
@@ -37,7 +40,8 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
     if wanted and reclaimer.may_drop_snapshots and not reclaimer.has_space:
         wanted = await reclaimer.indispensable(wanted)
     if wanted:
-        flushed = await steps.at_target(partial(_flush_below, steps, leading(live).mirror_tid))
+        flushed = await steps.at_target(partial(_flush_below, steps, sources, leading(live).mirror_tid))
+        copy.has_renewed_tables = True
         for entry in (*flushed, *(copies[target] for copies in roots.values() if target in copies)):
             await copy.share(entry)
     for snapshot in wanted:
@@ -81,9 +85,18 @@ async def _is_needed(steps: NodeSteps, snapshot: Snapshot, copy: SnapshotCopy) -
     return bool(snapshot.copies)
 
 
-async def _flush_below(steps: NodeSteps, tid: int) -> list[Entry]:
+async def renew_tables(root: StoredChain, sources: Sources, tid: int) -> None:
+    """Let the next flush give its tid to the live tables that are newer than the history shared with the sources."""
+    volume = root.volume
+    old = Version(root.bref.mirror_tid, volume.header.lineage)
+    shared = shared_tid(old, Version(tid, sources.lineage), [await committed_tid(volume)])
+    await tree_diff.renew_tables(root, min(old.tid, shared))
+
+
+async def _flush_below(steps: NodeSteps, sources: Sources, tid: int) -> list[Entry]:
     """Write the copied tree except for its root, and return the root's table. Runs at the target."""
     root = steps.root
+    await renew_tables(root, sources, tid)
     await flush.flush(root, tid, only_below=True)
     if root.volume.failed is not None or root.error:
         raise root.volume.failed or ReadError("its root cannot be read")

@@ -20,6 +20,8 @@ from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import FileId
 from hammer2_spec.vocabulary import KEY_MAX, BrefType
 
+_SAMPLE_STEP: Final = 16
+
 
 @dataclass(slots=True)
 class Progress:
@@ -47,6 +49,16 @@ class CheckpointSchedule:
     def is_due(self) -> bool:
         """Whether to write a checkpoint before the next block."""
         return self.unsaved >= (1 if self.is_requested else self.interval)
+
+
+def _sample_first(directory: dict[int, Copies]) -> dict[int, Copies]:
+    """Put a scattered sample of a directory's entries before the others, which stay in key order.
+
+    A full table is split by the span of the keys that it has so far. Key order alone would give a deep tree, in which
+    a change after a snapshot costs several times as much as on the source.
+    """
+    sample = sorted([*directory][::_SAMPLE_STEP], key=lambda key: f"{key:b}"[::-1])
+    return {key: directory[key] for key in sample} | directory
 
 
 class TreeCopy:
@@ -138,6 +150,8 @@ class TreeCopy:
         for key in present.keys() - wanted.keys():
             await self._steps.at_target(partial(tree_diff.remove, self._steps.root, path, key))
             self._progress.removed += 1
+        if not path and self._steps.chains.content is Content.FILES:
+            wanted = _sample_first(wanted)
         for key, copies in wanted.items():
             await self._update(path, file, copies, present.get(key))
 

@@ -186,3 +186,24 @@ def test_space_that_a_resync_has_pinned_is_no_reason_to_refuse_a_put():
         for value in (1, 2):
             cluster.put("file", bytes([value]) * (5 << 16))
         assert cluster.get("file") == bytes([2]) * (5 << 16)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("changes", ["none", "before", "after"])
+def test_a_snapshot_costs_a_slave_about_as_much_as_its_master(tmp_path, changes):
+    names = [f"f{number}" for number in range(200)]
+    with h2.create(tmp_path / "store", size=MIB, masters=1, slaves=1) as cluster:
+        cluster.put_many(dict.fromkeys(names, b"first"))
+    with h2.open(tmp_path / "store", auto_resync=False) as cluster:
+        cluster.resync()
+        before = [node.free for node in cluster.status().nodes]
+        for number in range(5):
+            change = dict.fromkeys(names[number::100], b"%d" % number)
+            if changes == "before":
+                cluster.put_many(change)
+            cluster.snapshot(f"hour-{number}")
+            if changes == "after":
+                cluster.put_many(change)
+            assert all(report.in_step for report in cluster.resync())
+        master, slave = (free - node.free for free, node in zip(before, cluster.status().nodes, strict=True))
+    assert slave <= 1.2 * master, "the slave needs more space"

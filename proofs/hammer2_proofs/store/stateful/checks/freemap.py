@@ -17,6 +17,7 @@ from hammer2_proofs.store.stateful.simulator.world import World
 from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("the freemap counts exactly the references, and no block in use is overwritten")
+SHARING: Final = Promise("a new snapshot shares the tables that an earlier one has for the same files")
 
 
 class Freemaps:
@@ -46,3 +47,13 @@ class Freemaps:
             self._world.events.met(Rare.SECOND_ZONE)
         problem = version.undercount or ("" if node in self._history.leaky else version.leak)
         PROMISE.require(not problem, f"node {node} gets a wrong freemap: {problem}")
+        if version.snapshots and not (node in self._history.suspects or self._history.has_copied_files):
+            self._check_sharing(node, self._world.disk(node).version, version)
+
+    def _check_sharing(self, node: int, before: Version, version: Version) -> None:
+        """The live tree may have written an equal table for itself, and a snapshot may take that one."""
+        tables = version.tables_of_snapshots
+        kept = {table for offset, table in before.tables_of_snapshots.items() if tables.get(offset) == table}
+        for offset, table in tables.items():
+            is_for_one_root = offset not in before.blocks and version.references[offset] == 1
+            SHARING.require(not (is_for_one_root and table in kept), f"node {node} gets a second copy of a table")

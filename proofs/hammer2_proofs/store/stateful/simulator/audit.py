@@ -7,7 +7,7 @@ A header is written in two copies: its version is *prepared* after the first, an
 
 import math
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from functools import cached_property, lru_cache
 from typing import Final, NamedTuple
 
@@ -216,6 +216,18 @@ class Version:
         data = [block for block in self.blocks.values() if block.entry.type == BrefType.DATA]
         data_versions = {(block.entry.key, block.entry.mirror_tid, block.data[:MARKER_BYTES]) for block in data}
         return len(file_versions) == len({entry.data_off for entry in entries}) and len(data_versions) == len(data)
+
+    @cached_property
+    def tables_of_snapshots(self) -> dict[int, Hashable]:
+        """For each intact indirect block in the directory of a snapshot, by offset: its range and its elements."""
+        tables: dict[int, Hashable] = {}
+        waiting = [block for root in self.snapshots.values() if root for block in root.below]
+        while waiting:
+            entry, _, is_good, below = block = waiting.pop()
+            if entry.type == BrefType.INDIRECT and is_good:
+                tables[entry.data_off] = entry.key, entry.keybits, *(element.entry for element in block.elements())
+                waiting += below
+        return tables
 
     # ---- space
 
