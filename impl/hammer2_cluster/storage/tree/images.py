@@ -16,19 +16,33 @@ from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES, Device, DeviceError, WriteError
 from hammer2_cluster.storage.device.file import FileDevice, real_path, sync_directory
 from hammer2_cluster.storage.tree.ancestry import History
+from hammer2_cluster.storage.tree.block_table import BlockTable
 from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.lineage import read_receipt
 from hammer2_cluster.storage.tree.making import format_volume
 from hammer2_cluster.storage.tree.old_images import OLD as OLD  # noqa: PLC0414 - released from here
-from hammer2_cluster.storage.tree.old_images import old_images, set_aside, with_suffix
-from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_cluster.storage.tree.volume_header import BadVolumeError, VolumeHeader, read_headers
+from hammer2_cluster.storage.tree.old_images import (
+    OldImage,
+    Record,
+    move_to_new_name,
+    old_images,
+    set_aside,
+    with_suffix,
+)
+from hammer2_cluster.storage.tree.volume import Volume, entries_in
+from hammer2_cluster.storage.tree.volume_header import BadVolumeError, VolumeHeader, generations, read_headers
+from hammer2_spec.vocabulary import DIRHASH_VISIBLE, SET_COUNT
 
 REPLACEMENT: Final = ".replacement"
 """The suffix of a new image while it is formatted."""
 _UNRECOGNIZED: Final = ".unrecognized"
 """The suffix of a file that stood in the way of a replacement, and could not be compared. It is never deleted."""
 IMAGE_LOG: Final = logging.getLogger("hammer2_cluster.images")
+OpenImage = Callable[[Path], Device]
+
+
+def _observed(path: Path) -> Device:
+    return FileDevice(path, writable=False, locked=False)
 
 
 def unique_id() -> bytes:
@@ -71,22 +85,34 @@ def new_image(path: Path, size: int, before_switch: Callable[[], None] = lambda:
             new.unlink()
 
 
-def swap_image(path: Path, node: int, size: int, peer: VolumeHeader) -> None:
-    """Put an empty image at a path, and keep the old one until ``retire_image``. Raises WriteError."""
-    swap_in(path, node, size, peer, lambda device: format_like(device, node, peer))
+def swap_image(path: Path, node: int, size: int, peer: VolumeHeader, open_image: OpenImage = _observed) -> None:
+    """Put an empty image at a path, and keep a filled one until ``retire_image``. Raises WriteError."""
+    swap_in(path, node, size, peer, lambda device: format_like(device, node, peer), open_image)
 
 
-def swap_in(path: Path, node: int, size: int, peer: VolumeHeader, fill: Callable[[Device], None]) -> None:
+def swap_in(
+    path: Path,
+    node: int,
+    size: int,
+    peer: VolumeHeader,
+    fill: Callable[[Device], None],
+    open_image: OpenImage = _observed,
+) -> None:
     """Like ``swap_image``, with an image that ``fill`` has written."""
     try:
         _require_replaceable(path, node, peer)
-        keep: Callable[[Path], None] = set_aside
+        for old in old_images(path):  # 0.10.0 has set unfilled images aside too
+            if old.record() is Record.MATCHING and not old.is_in_use() and _is_unfilled(old.path, open_image):
+                old.delete()
+        keep: Callable[[Path], None] | None = set_aside
         if _cannot_be_opened(path):
             keep = _keep_unrecognized
         elif path.is_symlink() and _is_unrecognized(path):
             _require_size_of_image(real_path(path), (size, peer.size))
             keep = _keep_unrecognized
-        with new_image(path, size, lambda: keep(path)) as device:
+        elif _is_unfilled(path, open_image):
+            keep = None
+        with new_image(path, size, lambda: keep(path) if keep else None) as device:
             fill(device)
     except TimedOutError:
         raise
@@ -145,14 +171,24 @@ def descent_of(device: Device, header: VolumeHeader, current: VolumeHeader) -> D
     return Descent.CONTAINED
 
 
-def _observed(path: Path) -> Device:
-    return FileDevice(path, writable=False, locked=False)
-
-
-def _header_at(path: Path, open_image: Callable[[Path], Device] = _observed) -> VolumeHeader | None:
+def _header_at(path: Path, open_image: OpenImage = _observed) -> VolumeHeader | None:
     with suppress(BadVolumeError, DeviceError), closing(open_image(path)) as image:
         return newest_header(image)
     return None
+
+
+def _is_unfilled(path: Path, open_image: OpenImage) -> bool:
+    """Return whether an image has certainly never held a version, and so has acknowledged no write."""
+    with suppress(BadVolumeError, DeviceError), closing(open_image(path)) as image:
+        found = at_once(generations(image))
+        if found.highest_tid or found.doubt:
+            return False
+        # A new store has tid 0 too, but also a root. Before it gets that, a new image has at most a checkpoint.
+        top = next(iter(BlockTable(found.newest.sroot, 0, SET_COUNT)), None)
+        if top is not None:
+            data, error = at_once(Volume(image, found.newest).read(top))
+            return not error and not any(entry.last & DIRHASH_VISIBLE for entry in entries_in(top.type, data))
+    return False
 
 
 def _is_unrecognized(path: Path) -> bool:
@@ -175,14 +211,16 @@ def _require_size_of_image(target: Path, sizes: tuple[int, int]) -> None:
 def _keep_unrecognized(path: Path) -> None:
     file = real_path(path)
     kept = with_suffix(file, _UNRECOGNIZED)
-    while os.path.lexists(kept):
+    while True:
+        with tolerate(FileExistsError):
+            move_to_new_name(file, kept)
+            break
         kept = with_suffix(kept, "+")
-    file.replace(kept)
     sync_directory(file.parent)
     IMAGE_LOG.warning("%s could not be read as an image; it is kept as %s", file, kept)
 
 
-def _is_forgotten(old: Path, path: Path, open_image: Callable[[Path], Device]) -> bool:
+def _is_forgotten(old: Path, path: Path, open_image: OpenImage) -> bool:
     """Return whether a restore or a new store has outdated the comparison that ``replace`` made of an old image."""
     with suppress(BadVolumeError, DeviceError), closing(open_image(old)) as image:
         if (header := newest_header(image)) and (current := _header_at(path, open_image)):
@@ -190,14 +228,32 @@ def _is_forgotten(old: Path, path: Path, open_image: Callable[[Path], Device]) -
     return False
 
 
-def retire_image(path: Path, open_image: Callable[[Path], Device] = _observed) -> None:
+def old_files(path: Path) -> list[Path]:
+    """Return the files with the names of an image's predecessors. The first is the one that ``replace`` has kept last.
+
+    A name says nothing about age, because it is used again. A record may be lost, or differ after the store was moved.
+    """
+    files = [old for old in old_images(path) if os.path.lexists(old.path)]
+    present = _header_at(path)
+
+    def rank(old: OldImage) -> tuple[bool, bool, bool, int]:
+        header = _header_at(old.path)
+        if header is None or _is_unfilled(old.path, _observed):
+            return False, False, old.record() is not Record.MISSING, 0
+        is_of_this_node = present is None or (header.clid, header.slot) == (present.clid, present.slot)
+        return True, is_of_this_node, old.record() is not Record.MISSING, header.mirror_tid
+
+    return [old.path for old in sorted(files, key=rank, reverse=True)]
+
+
+def retire_image(path: Path, open_image: OpenImage = _observed) -> None:
     """Delete the predecessors of an image that the store has set aside, and warn of other files with their names."""
     for old in old_images(path):
         old.remove_remains()
         if not os.path.lexists(old.path) or old.is_in_use():
             continue
-        if not old.is_owned():
-            _warn_of_kept(old.path, "the store has no record of setting it aside")
+        if (record := old.record()) is not Record.MATCHING:
+            _warn_of_kept(old.path, f"the store's record of setting it aside {record.value}")
         elif _header_at(old.path, open_image) and not _header_at(path, open_image):
             _warn_of_kept(old.path, "its successor cannot be read")
         elif _is_forgotten(old.path, path, open_image):

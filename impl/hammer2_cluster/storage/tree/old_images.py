@@ -1,17 +1,18 @@
 """The images that ``replace`` has set aside, and the records that tell them from a user's files of the same names.
 
-A record stays empty until its image has got its name, and is removed last. So no crash leaves a claim to another file.
+A record identifies one file. It is written before that file gets the name, and is removed last.
 Nothing here reads an image, which may be dead or locked.
 """
 
 import os
 import re
+from enum import Enum
 from pathlib import Path
 from typing import Final
 
 from hammer2_cluster.core.interruptions import ordinary, tolerate
 from hammer2_cluster.storage.device.device import ShortageError
-from hammer2_cluster.storage.device.file import read_small_file, real_path, sync_directory, sync_file
+from hammer2_cluster.storage.device.file import copy_access, read_small_file, real_path, sync_directory, sync_file
 
 OLD: Final = ".old"
 """The suffix of a replaced image until its successor is complete. It gets a "+" for each name that is taken."""
@@ -22,6 +23,26 @@ RECORD: Final = ".owned"
 def with_suffix(path: Path, suffix: str) -> Path:
     """Return a path with one more suffix."""
     return path.with_name(path.name + suffix)
+
+
+def move_to_new_name(file: Path, name: Path) -> None:
+    """Rename a file. Raises FileExistsError if the name is taken, and OSError."""
+    name.touch(exist_ok=False)  # a rename would overwrite another's file
+    try:
+        file.replace(name)
+    except ordinary(OSError):
+        name.unlink()
+        raise
+
+
+class Record(Enum):
+    """The state of an old image's record, as a warning says it."""
+
+    MATCHING = "matches the file"
+    """The store has set this very file aside, and nobody has changed it since."""
+    MISSING = "is missing"
+    UNREADABLE = "is unreadable"
+    DIFFERENT = "is different: the file was changed, moved or copied since"
 
 
 class OldImage:
@@ -42,34 +63,43 @@ class OldImage:
         """Return whether a link has made this file the node's present image."""
         return real_path(self.path) == self._target
 
-    def is_owned(self) -> bool:
-        """Return whether the store has set this very file aside, and nobody has changed it since."""
-        with tolerate(OSError, ShortageError):
-            identity = self._identity()
-            return read_small_file(self._record, len(identity) + 1) == identity
-        return False
-
-    def _identity(self) -> bytes:
-        """The device number is no part of it, because a reboot can change that."""
-        status = self.path.stat()
-        link = bytes(self.path.readlink()) if self.path.is_symlink() else b""
-        return b"%d %d %d %s\n" % (status.st_ino, status.st_size, status.st_mtime_ns, link)
+    def record(self) -> Record:
+        """Compare the record with the file."""
+        identity = b""
+        with tolerate(OSError):
+            identity = _identity(self.path, self.path.readlink() if self.path.is_symlink() else None)
+        try:
+            content = read_small_file(self._record, len(identity) + 1)
+        except ordinary(FileNotFoundError):
+            return Record.MISSING
+        except ordinary(OSError, ShortageError):
+            return Record.UNREADABLE
+        return Record.MATCHING if identity and content == identity else Record.DIFFERENT
 
     def create(self) -> None:
-        """Give the present image this name too, and record that. Raises OSError."""
-        self._record.open("xb", buffering=0).close()  # this tells a link that a crash has left from a user's
-        sync_directory(self.path.parent)
-        if self._image.is_symlink():
-            self.path.symlink_to(self._beside_target)
-            sync_directory(self.path.parent)
+        """Give the present image this name too, and record that. Raises FileExistsError if it is taken, and OSError."""
+        link = self._beside_target if self._image.is_symlink() else None
+        made = []
         try:
-            self._beside_target.hardlink_to(self._target)
-        except ordinary(OSError):  # without hard links, the node is absent for a moment
-            self._target.replace(self._beside_target)
+            with self._record.open("xb", buffering=0) as record:
+                made.append(self._record)
+                copy_access(self._target.stat(), record.fileno())
+                record.write(_identity(self._target, link))
+                sync_file(record.fileno())
+            sync_directory(self.path.parent)
+            if link:
+                self.path.symlink_to(link)
+                made.append(self.path)
+                sync_directory(self.path.parent)
+            try:
+                self._beside_target.hardlink_to(self._target)
+            except ordinary(OSError):  # without hard links, the node is absent for a moment
+                move_to_new_name(self._target, self._beside_target)
+        except ordinary(OSError):
+            for path in reversed(made):
+                path.unlink()
+            raise
         sync_directory(self._target.parent)
-        with self._record.open("r+b", buffering=0) as record:
-            record.write(self._identity())
-            sync_file(record.fileno())
 
     def disown(self) -> None:
         """Leave the file to the user. Raises OSError."""
@@ -82,15 +112,23 @@ class OldImage:
         self.disown()
 
     def remove_remains(self) -> None:
-        """Remove what a crash can leave: a second name of the present image, or a link or record without a file."""
+        """Remove what a crash can leave: a second name of the present image, or a name or record without data."""
         with tolerate(OSError):
             if not self._record.exists():
                 return
             if not self.path.exists():
                 self.path.unlink(missing_ok=True)
                 self.disown()
-            elif real_path(self.path) == self._beside_target and self.path.samefile(self._target):
-                self.delete()
+            elif real_path(self.path) == self._beside_target:
+                is_only_reserved = self.path.is_file() and not self.path.stat().st_size
+                if is_only_reserved or self.path.samefile(self._target):
+                    self.delete()
+
+
+def _identity(file: Path, link: Path | None) -> bytes:
+    """The device number is no part of it, because a reboot can change that."""
+    status = file.stat()
+    return b"%d %d %d %s\n" % (status.st_ino, status.st_size, status.st_mtime_ns, bytes(link) if link else b"")
 
 
 def old_images(image: Path) -> list[OldImage]:
@@ -111,6 +149,9 @@ def set_aside(image: Path) -> None:
     for old in old_images(image):
         old.remove_remains()
     suffix = OLD
-    while not OldImage(image, suffix).is_free():
+    while True:
+        if (old := OldImage(image, suffix)).is_free():
+            with tolerate(FileExistsError):  # the name was taken meanwhile
+                old.create()
+                return
         suffix += "+"
-    OldImage(image, suffix).create()

@@ -186,21 +186,26 @@ def list_files(
 @click.argument("name", required=False)
 @click.argument("file", required=False, type=click.Path(path_type=Path))
 @snapshot_option
-@click.option("--old", is_flag=True, help="Read the image that an unfinished replace has kept.")
+@click.option("--old", is_flag=True, help="Read the image that an unfinished replace has kept last.")
 @json_option
 @a_store_command
 def rescue(
     directory: Path, node: int, name: str | None, file: Path | None, label: str | None, old: bool, as_json: bool
 ) -> ExitStatus:
     """List the files of one node, or copy NAME to FILE, without a quorum. Read-only; the data may be stale."""
-    from hammer2_cluster.storage.tree.images import OLD
+    from hammer2_cluster.storage.tree.images import OLD, old_files
     from hammer2_cluster.store.api.reader import encoded
     from hammer2_oracle.cli.store.directory import TimedRescue, name_in_json, named_errors
     from hammer2_oracle.cli.store.files import copy_out, show_listing
 
     path = directory / f"{node}.node"
-    if old or not path.exists():
-        path = directory / f"{node}.img{OLD if old else ''}"
+    if old:
+        path, *others = old_files(directory / f"{node}.img") or [directory / f"{node}.img{OLD}"]
+        complain(f"the old image is {path}")
+        for other in others:
+            complain(f"not reading {other}; to read it, move the other old images away")
+    elif not path.exists():
+        path = directory / f"{node}.img"
     with TimedRescue(path) as image, named_errors(directory):
         complain(f"possibly stale: reading node {node} alone, at tid {image.tid}")
         if label is None and (recovered := image.recovered_snapshots()):

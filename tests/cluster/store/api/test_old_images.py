@@ -10,12 +10,15 @@ from pathlib import Path
 from random import Random
 
 import pytest
+from click.testing import CliRunner
 
 import hammer2_cluster as h2
 from hammer2_cluster.core import host
 from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.tree import ancestry
-from hammer2_cluster.storage.tree.images import retire_image
+from hammer2_cluster.storage.tree.images import newest_header, old_files, retire_image, swap_image
+from hammer2_oracle.cli import main
 from hammer2_proofs.store.stateful.simulator.contents import first_contents, first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment
 from hammer2_proofs.store.stateful.simulator.drives import Fuse
@@ -142,16 +145,140 @@ def test_the_replacement_of_a_node_that_has_outlasted_the_list_leaves_nothing(st
     assert (extras(store), caplog.text) == ([], "")
 
 
-def test_a_second_replacement_keeps_both_images_until_it_ends(store):
+def test_a_second_replacement_keeps_the_image_that_the_first_has_filled(store):
     begin_to_replace(store)
     with opened(store) as cluster:
         cluster.put("thesis", b"")
         cluster.soft(2).merge()  # fills the slave too, without an audit
     put(store, "later")
     begin_to_replace(store)
-    assert [names_in(store / name) for name in ("1.img.old", "1.img.old+")] == [[], ["thesis"]]
+    assert (extras(store), names_in(store / "1.img.old")) == (["1.img.old", "1.img.old.owned"], ["thesis"])
     resync(store)
     assert not extras(store)
+
+
+def damage(image, text):
+    image.write_bytes(image.read_bytes().replace(text, text.upper()))
+
+
+@pytest.mark.parametrize(("is_served", "is_in_old_image"), [(False, True), (True, True), (False, False)])
+def test_a_second_replacement_spares_the_last_copy_of_a_lost_file(store, is_served, is_in_old_image):
+    with opened(store) as cluster:
+        cluster.put("thesis", b"precious" * 200)
+    resync(store)
+    for node in (0, 2) if is_in_old_image else (0, 1, 2):
+        damage(store / f"{node}.img", b"precious")
+    swap_image(store / "1.img", 1, 1 << 20, header_of(store / "0.img"))
+    with serving(store / "1.img") if is_served else nullcontext() as address:
+        if is_served:
+            h2.attach(store, 1, address)
+        with opened(store) as cluster:
+            cluster.soft(2).merge()  # fills the slave too, without a scrub
+        begin_to_replace(store)
+    if is_in_old_image:
+        with h2.rescue(store / "1.img.old") as image:
+            assert image.get("thesis") == b"precious" * 200
+    else:
+        assert extras(store) == ["1.img.old", "1.img.old.owned"]
+
+
+def header_of(image):
+    with closing(FileDevice(image)) as device:
+        return newest_header(device)
+
+
+def test_the_image_of_a_store_without_writes_is_kept(store):
+    with opened(store) as cluster:
+        cluster.soft(2).put("draft", b"")
+    swap_image(store / "2.img", 2, 1 << 20, header_of(store / "0.img"))
+    assert names_in(store / "2.img.old") == ["draft"]
+
+
+def rescued(store):
+    """Return the file that ``rescue --old`` says it reads, and the names in it."""
+    result = CliRunner().invoke(main, ["store", "rescue", str(store), "1", "--old"])
+    assert result.exit_code == 0, result.output
+    return Path(result.stderr.splitlines()[0].split()[-1]).name, result.stdout.split()[1::2]
+
+
+@pytest.mark.parametrize("state", ["as it is", "copied elsewhere", "without records"])
+@pytest.mark.parametrize("other", ["earlier copy", "document", "image of another node"])
+def test_rescue_reads_and_names_the_image_that_replace_has_kept(store, other, state):
+    old = store / "1.img.old"
+    old.write_bytes(b"notes" if other == "document" else (store / "1.img").read_bytes())
+    put(store, "thesis")
+    resync(store)
+    begin_to_replace(store)
+    if other == "image of another node":
+        put(store, "later")
+        shutil.copy(store / "0.img", old)
+    if state == "copied elsewhere":
+        store = shutil.copytree(store, store.with_name("copy"))
+    elif state == "without records":
+        (store / "1.img.old+.owned").unlink()
+    assert rescued(store) == ("1.img.old+", ["thesis"])
+
+
+@pytest.mark.parametrize("first_release", ["0.9.0", "0.10.0"])
+def test_an_unfilled_image_that_an_earlier_release_has_set_aside_is_skipped_and_removed(store, first_release):
+    put(store, "thesis")
+    resync(store)
+    begin_to_replace(store)
+    if first_release == "0.9.0":
+        (store / "1.img.old.owned").unlink()
+    before = extras(store)
+    status = shutil.copy(store / "1.img", store / "1.img.old+").stat()
+    (store / "1.img.old+.owned").write_text(f"{status.st_ino} {status.st_size} {status.st_mtime_ns} \n")
+    assert rescued(store) == ("1.img.old", ["thesis"])
+    begin_to_replace(store)
+    assert extras(store) == before
+    resync(store)
+    assert extras(store) == (before if first_release == "0.9.0" else [])
+
+
+@pytest.mark.parametrize("is_linked", [False, True])
+@pytest.mark.parametrize("code", [errno.EEXIST, errno.EPERM])
+def test_a_file_that_takes_the_name_at_the_last_moment_stays(store, code, is_linked, monkeypatch):
+    image = store / "1.img"
+    if is_linked:
+        image = image.rename(store.parent / "1.img")
+        (store / "1.img").symlink_to(image)
+    document = image.with_name("1.img.old")
+
+    def refuse(*_):
+        if not document.exists():
+            document.write_bytes(b"notes")
+            raise OSError(code, os.strerror(code))
+        raise OSError(errno.EPERM, "no hard links")
+
+    monkeypatch.setattr(os, "link", refuse)
+    replace(store)
+    assert document.read_bytes() == b"notes"
+    assert extras(store) + extras(store.parent) == ["1.img.old"]
+
+
+def test_a_record_gets_the_owner_and_mode_of_its_image(store):
+    image = store / "1.img"
+    image.chmod(0o660)
+    owner = (os.getuid(), os.getgid()) if os.geteuid() else (1234, 5678)
+    os.chown(image, *owner)
+    begin_to_replace(store)
+    status = (store / "1.img.old.owned").stat()
+    assert (status.st_uid, status.st_gid, status.st_mode & 0o777) == (*owner, 0o660)
+
+
+@pytest.mark.parametrize("state", ["missing", "unreadable", "different"])
+def test_the_warning_gives_the_state_of_the_record(store, state, monkeypatch, caplog):
+    begin_to_replace(store)
+    record = store / "1.img.old.owned"
+    if state == "missing":
+        record.unlink()
+    elif state == "unreadable":
+        refuse_to_open(monkeypatch, record, errno.EACCES)
+    else:
+        os.utime(store / "1.img.old", ns=(0, 1))
+    resync(store)
+    assert f"is {state}" in caplog.text
 
 
 @pytest.mark.parametrize("change", ["overwritten", "exchanged", "archived", "torn record", "FIFO", "earlier release"])
@@ -281,5 +408,95 @@ def test_a_crash_at_any_step_of_replace_loses_no_image_and_leaves_no_old_one(nod
         print(f"step {step}")
         with closing(Deployment(first_images(*nodes, False), layout, Random(step), auto_resync=False)) as site:
             if not crashes_and_recovers(site, step, variant, remedy):
+                break
+    assert step > 20
+
+
+class CtrlC:
+    """Interrupts a command at one of its waits or syncs, or just before or after a change of a name."""
+
+    def __init__(self, monkeypatch, *, has_links):
+        self.thread, self.steps_left = None, 0
+        if not has_links:
+            monkeypatch.setattr(os, "link", self._refuse)
+        for owner, names in (os, ("link", "symlink", "replace", "unlink")), (Process, ("sync", "block")):
+            for name in names:
+                monkeypatch.setattr(owner, name, self._with_steps(getattr(owner, name), both_sides=owner is os))
+
+    def _refuse(self, *_):
+        raise OSError(errno.EPERM, "no hard links")
+
+    def _with_steps(self, real, both_sides):
+        def call(*arguments, **options):
+            self._step()
+            result = real(*arguments, **options)
+            if both_sides:
+                self._step()
+            return result
+
+        return call
+
+    def _step(self):
+        if isinstance(process := host.current(), Process) and self.thread and process.scheduler.running is self.thread:
+            self.steps_left -= 1
+            if self.steps_left == -1:
+                raise KeyboardInterrupt
+
+    def replace(self, store, step):
+        """Return whether the replacement had so many steps."""
+        with opened(store) as cluster, suppress(KeyboardInterrupt):
+            self.thread, self.steps_left = host.current().scheduler.running, step
+            try:
+                cluster.replace(1)
+            finally:
+                self.thread = None
+        return self.steps_left < 0
+
+
+def files_of(image):
+    with suppress(h2.ClusterError):
+        return {*names_in(image)}
+    return set()
+
+
+def is_interrupted_repeatedly(site, ctrl_c, steps):
+    """Interrupt a replacement at each of these steps, with a write in between. Return whether the first step exists."""
+    store, image = site.directory(0), site._path(1)  # noqa: SLF001 - the files are the subject
+    site.kill_client(0)
+    (document := image.with_name("1.img.old")).write_bytes(b"notes")
+
+    def best_files():
+        for node in site.served:  # a server locks its image
+            site.stop_node(node, loses_power=False)
+        files = site.perform(lambda: files_of(image) or files_of(old_files(image)[0]))
+        site.start_nodes()
+        return files
+
+    outcomes = []
+    for number, step in enumerate(steps):
+        held = best_files()
+        outcomes.append(site.perform(partial(ctrl_c.replace, store, step)))
+        assert best_files() >= held > set(), "the node has lost a write"
+        paths = {path for path in image.parent.glob("1.img*") if path != document and path.suffix != ".owned"}
+        assert len({path.stat().st_ino for path in paths if path.stat().st_size}) <= 2, "the node has three images"
+        site.perform(partial(put, store, f"write {number}"))
+    site.perform(partial(replace, store))
+    assert (extras(image.parent), document.read_bytes()) == ([document.name], b"notes")
+    return outcomes[0]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("nodes", "has_links", "layout", "stride"),
+    [((1, 1), False, "local", 1), ((3, 0), True, "local", 5), ((1, 1), False, "network", 7)],
+    ids=["slave", "master", "served"],
+)
+def test_ctrl_c_at_any_steps_of_a_repeated_replace_leaves_two_images(nodes, has_links, layout, stride, monkeypatch):
+    ctrl_c = CtrlC(monkeypatch, has_links=has_links)
+    for step in count(0, stride):
+        steps = step, step, Random(step).randint(0, 2 * step)
+        print(f"steps {steps}")
+        with closing(Deployment(first_images(*nodes, False), layout, Random(step), auto_resync=False)) as site:
+            if not is_interrupted_repeatedly(site, ctrl_c, steps):
                 break
     assert step > 20

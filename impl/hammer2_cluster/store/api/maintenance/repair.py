@@ -25,7 +25,7 @@ from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.members import NOT_THERE
-from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.client.long_work import (
     catch_up,
@@ -124,6 +124,8 @@ class Repair:
         self._counting: Engine[Inline] | None = None
         """The engine whose work is not yet part of the reports."""
         self._rounds = 0
+        self._readable: dict[tuple[bytes, bytes], bool] = {}
+        """Whether each file is whole, as ``_need_for`` has last seen it."""
 
     def _in_sync(self) -> list[int]:
         engine = self._connection.engine
@@ -346,7 +348,7 @@ class Repair:
                 {number: volume for number, volume in volumes.items() if number in others}, tid, check_deadline
             ).readable()
             whole_view = View(volumes, tid, check_deadline)
-            readable = whole_view.readable()
+            readable = self._readable = whole_view.readable()
             has_older_copies = _has_older_copies(whole_view, node, is_whole=all(readable.values()))
         for number, view in lost_views(devices).items():
             if view.is_renewable or (number == node and not repaired):  # a disk that always hangs must be replaceable
@@ -442,14 +444,28 @@ class Repair:
             raise StoreError(f"node {node} cannot be replaced, the others need it: {need}")
         self._merge_for_the_last_time(node)  # it keeps the turn, so no soft write can follow
         in_sync = self._in_sync()
-        if node in in_sync:
-            connection.media.retire(node)  # of an earlier replacement
+        is_filled = node in in_sync or not is_left_out(connection, node)
+        if is_filled and not self._may_need_old_images(node):
+            connection.media.retire(node)  # an earlier replacement has filled the image, which now takes their place
         peers = [connection.engine.failures.root(number).volume.header for number in in_sync if number != node]
         connection.nodes.unmount()
         connection.media.swap(node, peers[0].size if size is None else size, peers[0])
         connection.media.note(notes.UNREADABLE, {}, [node])
         connection.nodes.reopen([node])
         connection.nodes.retry()
+
+    def _may_need_old_images(self, node: int) -> bool:
+        """Return whether the store has lost a file that an old image may have. Only local ones can be compared."""
+        if all(self._readable.values()):
+            return False
+        with self._connection.media.old_devices() as devices:
+            for device in devices:
+                with suppress(DamagedError):
+                    volumes = readable_volume(device, node, NOTHING_CONFIRMED)
+                    files = View(volumes, None, check_deadline).readable() if volumes else {}
+                    if any(is_whole and not self._readable.get(file) for file, is_whole in files.items()):
+                        return True
+        return self._connection.nodes.is_remote(node)
 
     def _check_size(self, size: int | None) -> None:
         if size is not None and (size % MAX_BLOCK_BYTES or size > MAX_VOLUME_BYTES):

@@ -28,7 +28,7 @@ from hammer2_cluster.storage.tree.enlarging import enlarge_image
 from hammer2_cluster.storage.tree.images import retire_image, swap_image, swap_in
 from hammer2_cluster.storage.tree.making import make_durable
 from hammer2_cluster.storage.tree.members import Members
-from hammer2_cluster.storage.tree.old_images import OLD
+from hammer2_cluster.storage.tree.old_images import old_images
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import VolumeHeader
 from hammer2_cluster.store.api.storage import background, notes
@@ -38,6 +38,7 @@ from hammer2_cluster.store.api.storage.store_files import IMAGE, images
 from hammer2_cluster.store.api.storage.timed_device import TimedDevice, Timeouts, is_seconds
 from hammer2_cluster.store.network.remote import Faults, RemoteNode
 from hammer2_cluster.store.network.turns import Turns
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 MAX_TIMEOUT_SECONDS: Final = 86_400
 
@@ -323,6 +324,9 @@ class Directory(Media):
         answer, sync = self.timeouts
         return TimedDevice(make, str(path), answer_seconds=answer, sync_seconds=sync, waits=waits)
 
+    def _observed(self, path: Path) -> TimedDevice:
+        return self._timed(path, is_observed=True, waits=True)
+
     def settings(self) -> dict[int, Hashable] | None:
         """See ``Media``: the images, the addresses, the keys and the injected failures."""
         try:
@@ -401,8 +405,7 @@ class Directory(Media):
             image = None
             try:
                 if not self._is_remote(node):
-                    path = self._path / f"{node}.img"
-                    image = stack.enter_context(closing(self._timed(path, is_observed=True, waits=True)))
+                    image = stack.enter_context(closing(self._observed(self._path / f"{node}.img")))
             except DeviceError as error:
                 if isinstance(error, ShortageError):
                     raise StoreError(str(error)) from None
@@ -418,7 +421,7 @@ class Directory(Media):
             else:
                 if queue := self._opened.queues().get(node):
                     queue.drain()  # a write after the swap would pass for a user's change of the old image
-                swap_image(self._path / f"{node}.img", node, size, peer)
+                swap_image(self._path / f"{node}.img", node, size, peer, self._observed)
             notes.change(self._path, node, None)
         except TimedOutError:
             raise
@@ -443,7 +446,7 @@ class Directory(Media):
         if self._is_remote(node):
             super().revive(node, size, peer, fill)
         else:
-            swap_in(self._path / f"{node}.img", node, size, peer, fill)
+            swap_in(self._path / f"{node}.img", node, size, peer, fill, self._observed)
 
     def retire(self, node: int) -> None:
         """See ``Media``."""
@@ -451,20 +454,17 @@ class Directory(Media):
             with suppress(DeviceError):
                 self._at_remote(node, RemoteNode.retire)
         else:
-            retire_image(self._path / f"{node}.img", partial(self._timed, is_observed=True, waits=True))
+            retire_image(self._path / f"{node}.img", self._observed)
 
     @contextmanager
     def old_devices(self) -> Iterator[list[Device]]:
         """See ``Media``."""
         with ExitStack() as stack:
             devices: list[Device] = []
-            for path in sorted(self._own_path().glob(f"?.img{OLD}*")):
-                if path.suffix.rstrip("+") != OLD:
-                    continue
-                with suppress(DeviceError):
-                    devices.append(
-                        stack.enter_context(closing(TimedDevice(partial(_file, path, False, True), str(path))))
-                    )
+            for node in range(MAXCLUSTER):
+                for old in old_images(self._own_path() / f"{node}.img"):
+                    with suppress(DeviceError):
+                        devices.append(stack.enter_context(closing(self._observed(old.path))))
             yield devices
 
     # ---- notes

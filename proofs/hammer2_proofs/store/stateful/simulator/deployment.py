@@ -102,7 +102,8 @@ class Deployment:
         self.clients: Final[dict[int, Client]] = {}
         self.client_count: Final = clients if len(self.served) == len(images) else 1
         self._commands: Final[list[Process]] = []
-        self._deleted: Final[dict[int, Drive]] = {}
+        self._deleted: Final[set[int]] = set()
+        self._last_drives: Final[dict[int, Drive]] = {}
         self.on_death: Callable[[Process], None] = lambda _: None
         self._root: Final = Path(tempfile.mkdtemp(prefix="hammer2-simulation-"))
         homes = [self._root / "served" if n in self.served else self.directory(0) for n in self._numbers]
@@ -142,12 +143,14 @@ class Deployment:
         return self._images[n].with_suffix(".img.away") if is_unplugged else self._images[n]
 
     def drive(self, n: int) -> Drive:
-        """Return the drive that holds a node's present image."""
-        return self._deleted[n] if n in self._deleted and not self._path(n).exists() else self.drives.at(self._path(n))
+        """Return the drive that holds a node's present image, or its last one while no file has the name."""
+        with suppress(FileNotFoundError):
+            self._last_drives[n] = self.drives.at(self._path(n))
+        return self._last_drives[n]
 
     def has_old_image(self, n: int) -> bool:
-        """Return whether the image that a node had before its replacement still exists."""
-        return self._images[n].with_suffix(f".img{OLD}").exists()
+        """Return whether an image that a node had before a replacement still exists, or its record."""
+        return any(self._images[n].parent.glob(f"{n}.img{OLD}*"))
 
     def is_deleted(self, n: int) -> bool:
         """Return whether a rule has deleted a node's image under the running processes."""
@@ -166,12 +169,14 @@ class Deployment:
     @contextmanager
     def without_image(self, n: int) -> Iterator[None]:
         """Delete an image under the running processes. Put it back afterwards, unless the node has a new one."""
-        path, self._deleted[n] = self._path(n), self.drive(n)
+        path = self._path(n)
+        self.drive(n)  # remembers it
+        self._deleted.add(n)
         aside = path.replace(self._root / "deleted")
         try:
             yield
         finally:
-            del self._deleted[n]
+            self._deleted.remove(n)
             if not path.exists():
                 aside.replace(path)
 
