@@ -124,6 +124,7 @@ class ClusterMachine(MachineThatMustRun):
     files_that_look_alike = _rule(scenarios.files_that_look_alike)
     rot_on_a_node_ahead = _rule(scenarios.rot_on_a_node_ahead)
     rot_beside_a_laggard = _rule(scenarios.rot_beside_a_laggard)
+    scheduled_snapshots = _rule(scenarios.scheduled_snapshots)
     waiting_for_a_quorum = _rule(scenarios.waiting_for_a_quorum)
     race_for_one_file = _rule(scenarios.race_for_one_file)
     partitioned_clients = _rule(scenarios.partitioned_clients)

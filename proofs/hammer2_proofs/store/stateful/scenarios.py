@@ -618,6 +618,19 @@ def renames_and_partial_writes(scene: Scene) -> None:
     scene.end_faults()
 
 
+def scheduled_snapshots(scene: Scene) -> None:
+    """A directory with tables gets two snapshots, which the last node copies one at a time."""
+    scene.add("put_many", files=scene.pick((7, 70)), size=700, wait=30, timeout=None)
+    for label in ("aa", "bb"):
+        scene.take_node_away(scene.nodes[-1])
+        scene.add("change", kind="snapshot", name=label)
+        if scene.pick(_EITHER):
+            scene.put((8,))
+        scene.end_faults()
+        scene.add("resync")
+    scene.add("change", kind="delete_snapshot", name="aa")
+
+
 def interrupted_renames(scene: Scene) -> None:
     """A file replaces another, while the power fails or its client is killed."""
     other = "bb" if scene.name == "aa" else "aa"
@@ -752,6 +765,7 @@ ANYWHERE: Final = (
     rot_on_a_node_ahead,
     rot_beside_a_laggard,
     waiting_for_a_quorum,
+    scheduled_snapshots,
 )
 ON_A_NETWORK: Final = (race_for_one_file, partitioned_clients)
 """These need several clients."""
