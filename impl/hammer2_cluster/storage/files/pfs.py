@@ -197,6 +197,7 @@ async def assemble(on: Runner, chains: StoredChains, label: bytes) -> tuple[Clus
 async def root_chain(chains: StoredChains, volume: Volume, root: Root, pmp: Pfs) -> StoredChain:
     """Return a referenced PFS root on one node. Raises UnavailableError if it cannot be read."""
     volume.pfs[root.key] = pmp
+    volume.content = chains.content
     sroot = deref(volume.super_root)
     await chains.lock(sroot, Resolve.ALWAYS)
     item = chains.kmalloc().array[0]

@@ -13,6 +13,7 @@
     chain          a blockref in memory, with its references, locks and children
     volume         one node: its device, header, freemap and chains
     lookup, insertion, deletion, modification, flush     the chain operations
+    reserve        the space that a commit leaves for deletions
     chains         ChainLayer over all nodes
     making         formatting and opening a volume
     members        matching devices to the slots of a store

@@ -11,8 +11,10 @@ from hammer2_cluster.storage.tree.block_table import BlockTable
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.check_codes import check_code
+from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.deletion import delete, destroy
 from hammer2_cluster.storage.tree.modification import clear, modify
+from hammer2_cluster.storage.tree.reserve import require_reserve
 from hammer2_cluster.storage.tree.volume import Volume, table_of
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, OFF_MASK, SET_COUNT, BrefType, ChainFlag, Delete, Error, Resolve
@@ -247,6 +249,8 @@ async def _write_header(volume: Volume, tid: int) -> None:
     old_entries = list(iter(BlockTable(bytes(header.sroot), 0, SET_COUNT)))
     header.sroot[:] = table
     await _count(volume, old_entries)
+    if volume.content is Content.ANY_TREE:
+        await require_reserve(volume, old_entries[0])
     header.generation += 1
     header.mirror_tid = max(header.mirror_tid, tid, volume.flushed_tid)  # a later version may have been flushed
     volume.highest_tid = max(volume.highest_tid, header.mirror_tid)

@@ -122,7 +122,8 @@ class Freemap:
         """Freed extents that a reader's virtual snapshot still contains."""
         self._excess: Final[dict[int, int]] = {}
         """References beyond MAX_REFERENCES, by extent. A flush counts new tables before it releases the old ones."""
-        self._on_medium: Final = bytearray(self.counts)
+        self.on_medium: Final = bytearray(self.counts)
+        """The counts as they were last written."""
         self._touched: set[int] = set()
         """Zones in which a count was set, possibly back to its old value."""
         self.free_bytes = 0
@@ -249,7 +250,7 @@ class Freemap:
     def dirty(self) -> list[int]:
         """Return the zones whose counts differ from those on the device."""
         return sorted(
-            zone for zone in self._touched if self.counts[_zone_units(zone)] != self._on_medium[_zone_units(zone)]
+            zone for zone in self._touched if self.counts[_zone_units(zone)] != self.on_medium[_zone_units(zone)]
         )
 
     # ---- device
@@ -258,7 +259,7 @@ class Freemap:
         """Read a header's freemap. Raises ReadError, or BadVolumeError if it is damaged."""
         async for zone, leaf in leaves(device, header):
             self.counts[_zone_units(zone)] = leaf
-        self._on_medium[:] = self.counts
+        self.on_medium[:] = self.counts
         self._touched.clear()
         self._survey()
 
@@ -277,7 +278,7 @@ class Freemap:
             table = BlockTable(node, 0, NODE_BYTES // BLOCKREF_BYTES)
             for zone in (zone for zone in dirty if zone // ZONES_PER_NODE == number):
                 leaf = bytes(self.counts[_zone_units(zone)])
-                self._on_medium[_zone_units(zone)] = leaf
+                self.on_medium[_zone_units(zone)] = leaf
                 places = [leaf_offset(zone, copy) for copy in (0, 1)]
                 await _replace(device, table, BrefType.FREEMAP_LEAF, zone * ZONE_BYTES, _ZONE_KEYBITS, leaf, places)
             places = [node_offset(number, copy) for copy in (0, 1)]

@@ -20,6 +20,7 @@ from hammer2_cluster.storage.tree.block_table import BlockTable
 from hammer2_cluster.storage.tree.blockref import Entry, bref_of, size_of
 from hammer2_cluster.storage.tree.chain import StoredChain, table_in
 from hammer2_cluster.storage.tree.check_codes import check_code, matches
+from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.freemap import Freemap, is_an_extent
 from hammer2_cluster.storage.tree.inode_data import is_direct
 from hammer2_cluster.storage.tree.locks import ChainLock
@@ -63,6 +64,8 @@ class Volume:
         """Whether a block was read, and was not what was written. Another node's copy can repair that."""
         self.pfs: Final[dict[int, Pfs]] = {}
         """The mounted PFSs, by the key of their root under the super-root."""
+        self.content = Content.FILES
+        """The writer of their trees."""
         self.detached: Final[set[StoredChain]] = set()
         """Deleted chains that are still in memory, and may be attached elsewhere until the next sync."""
         self.tables: Final[dict[int, bytes]] = {}
@@ -298,18 +301,19 @@ class Volume:
     def must_have_room(self, size: int) -> None:
         """Raise FullError unless ``size`` bytes are free beyond those reserved for the flush."""
         if self.freemap.free_bytes - self.promised < size:
-            raise self._refusal_of(size)
+            raise self.refuse(f"no room for {size} bytes")
 
     def allocate(self, radix: int) -> int:
         """Allocate an extent of 2^radix bytes. Raises FullError."""
         self.must_have_room(1 << radix)
         data_off = self.freemap.allocate(radix)
         if data_off is None:
-            raise self._refusal_of(1 << radix)
+            raise self.refuse(f"no room for {1 << radix} bytes")
         return data_off
 
-    def _refusal_of(self, size: int) -> FullError:
-        self.refused = FullError(f"{self.name}: no room for {size} bytes")
+    def refuse(self, cause: str) -> FullError:
+        """Note a lack of space, and return its error."""
+        self.refused = FullError(f"{self.name}: {cause}")
         return self.refused
 
     def promise(self, chain: StoredChain) -> None:
