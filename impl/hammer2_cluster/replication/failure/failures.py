@@ -152,6 +152,8 @@ class Failures:
         """Nodes that are never mounted again."""
         self.lent: Final[set[int]] = set()
         """Soft members that their workers leave unmounted, because a caller uses their disks."""
+        self.too_small_for: Final[dict[int, int]] = {}
+        """For each node that has given up a copy for lack of space: the last write of that version."""
         self.making_room: Final[list[int]] = []
         """Nodes that wait to do without a snapshot, one at a time."""
         self.compacting: Final[set[int]] = set()
@@ -179,9 +181,16 @@ class Failures:
 
     def chain_failed(self, client: Hashable, chain: Chain) -> None:
         """Report a chain that failed a client and left the cluster. Its node stays active (L1388-1393)."""
-        has_refused = self._spoil(client, own(chain).volume.hmp)
-        if chain.error or not has_refused:  # lacking an abandoned write is no damage
+        node = own(chain).volume.hmp
+        has_refused = self._spoil(client, node)
+        if chain.error or not (has_refused or self._is_late(node)):  # lacking a write is no damage
             self._cannot_read(chain)
+
+    def _is_late(self, node: int) -> bool:
+        """Return whether a node has yet to flush a version that another has. A reader can overtake that flush."""
+        now = self._control.now
+        state = now.node(node)
+        return state.eligible and any(other.durable_tid > state.durable_tid for other in now.nodes())
 
     def _cannot_read(self, chain: Chain) -> None:
         volume = own(chain).volume
@@ -204,6 +213,10 @@ class Failures:
     def cannot_catch_up(self, n: int) -> None:
         """Note that a lagging node has no space for the last version beside its own."""
         self._enqueue(n, Cause.FULL, ROOT)
+
+    def copy_does_not_fit(self, n: int, written: int) -> None:
+        """Note that a node can free no more space for the version with this last write."""
+        self.too_small_for[n] = written
 
     @property
     def has_asked_all(self) -> bool:
@@ -339,6 +352,7 @@ class Failures:
     def end_compaction(self, n: int) -> None:
         """Report that a node's compaction is over, or is no longer wanted."""
         self.compacting.discard(n)
+        self.too_small_for.pop(n, None)
         self._control.changed()
 
     async def open_again(self, n: int) -> Volume:
@@ -528,6 +542,7 @@ class Failures:
 
         mended: the point below which the resync checked every block, if any.
         """
+        self.too_small_for.pop(n, None)
         unreadable_point = self.unreadable.get(n)
         if unreadable_point == mended:
             self.unreadable.pop(n, None)

@@ -118,6 +118,8 @@ class Resync:
         self.removed_snapshots: Final = self.reclaimer.removed_snapshots
         """The labels of the snapshots that the target has dropped to free space."""
         self.checkpoints: Final = CheckpointSchedule(checkpoint_every or CHECKPOINT_EVERY)
+        self.unfit_write: int | None = None
+        """The last write of the version for which the present or the last run has found no free blocks."""
         self._turn: Final = Copying(target)
         self._sources: Sources | None = None
         """The sources of the pass that is under way."""
@@ -131,6 +133,7 @@ class Resync:
     async def run(self) -> Progress:
         """Run passes within the present session until the node is in sync. Raises Interrupted."""
         self.progress = Progress()
+        self.unfit_write = None
         self._has_met_damage = False
         self._failed_sources.clear()
         if self.control.state.nodes[self.target].full:
@@ -176,6 +179,8 @@ class Resync:
             snapshots = await self._copy(client, sources, {primary: top})
             await steps.at(self.target, partial(self._switch, steps.root, sources, snapshots))
         except BaseException as error:
+            if steps.root.volume.refused:
+                self.unfit_write = last_write(sources.lineage)
             self._abandon_pass(error)
             raise
         finally:

@@ -114,6 +114,8 @@ class SynchronizationThread:
                 self.trouble = str(error)
                 failures_in_a_row = 0 if has_freed_space or has_lost_a_node else failures_in_a_row + 1
                 if failures_in_a_row >= ATTEMPTS:
+                    if self._resync.unfit_write is not None:
+                        self._failures.copy_does_not_fit(self._target, self._resync.unfit_write)
                     self._activity_at_failure = self._activity()
                     self.has_given_up = True
                     self._stop_work()

@@ -22,6 +22,10 @@ from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
 
 
+class NoRoomForSessionError(QuorumLostError):
+    """Too few masters have space for a new version, even without a change. Theirs can still be read."""
+
+
 class Opener:
     """The phases of opening a session. Each raises QuorumLostError if too few masters take part.
 
@@ -32,6 +36,8 @@ class Opener:
 
     def __init__(self, context: SessionContext) -> None:
         self._context: Final = context
+        self._full: Final[set[int]] = set()
+        """The nodes that have had no space for this session's stamp."""
 
     async def elect(self) -> None:
         """Wait for a majority of the masters, and choose an epoch above their promises."""
@@ -125,13 +131,14 @@ class Opener:
         """Commit the adopted version as the first of the new epoch.
 
         A node that is not restamped before the session serves needs a resync, even an empty one. If too few nodes have
-        the version, wait for a copy of it or for more nodes.
+        the version, wait for a copy of it or for more nodes. A node that has no space for the stamp is not asked again.
         """
         context = self._context
         on = context.on
         restamp_node = partial(
             self._restamp_node, context.client.prior_tid, context.client.tid, context.failures.present()
         )
+        self._full.clear()
         with on.at_most(context.recovery_ticks):
             while True:
                 with on.at_most(on.spare(context.grace)):
@@ -142,12 +149,15 @@ class Opener:
                 await on.wait(lambda: self._is_decided() or self._can_restamp_a_node(), "a resynchronization")
                 if self._is_decided() or on.is_past_deadline():
                     break
+        if self._are_too_many_full():
+            context.end()
+            raise NoRoomForSessionError(f"the disks of nodes {sorted(self._full)} are too full to open a session")
         await self._take_or_end(Action.READY, "too few masters have the last version")
 
     async def _restamp_node(self, adopted_tid: int, tid: int, present: Present, node: int) -> None:
         """Flush the adopted version with its new tid, if the node holds it. Runs at the node."""
         context = self._context
-        if not context.may(Action.RESTAMP, node):
+        if not self._may_restamp(node):
             return
         chain = context.root_on(node)
         async with chain.volume.settling(), to_be_flushed(chain):  # excludes any change in progress
@@ -163,6 +173,8 @@ class Opener:
                 header = chain.volume.header
                 header.ancestry = after_restamp(header.ancestry, adopted_tid, tid, present)
         await flushing.write_headers(context, node, chain.volume, tid)
+        if chain.volume.refused:
+            self._full.add(node)
 
     def _has_unfinished_write(self, chain: StoredChain) -> bool:
         return bool(chain.flags & CHAIN_FLUSH_MASK)
@@ -171,11 +183,18 @@ class Opener:
         await flushing.write_blocks(chain, tid)
 
     def _is_decided(self) -> bool:
-        return self._context.may(Action.READY) or self._context.may(Action.GIVE_UP)
+        return self._context.may(Action.READY) or self._context.may(Action.GIVE_UP) or self._are_too_many_full()
+
+    def _are_too_many_full(self) -> bool:
+        setup = self._context.control.setup
+        return sum(node not in self._full for node in range(setup.masters)) < majority(setup)
+
+    def _may_restamp(self, node: int) -> bool:
+        return node not in self._full and self._context.may(Action.RESTAMP, node)
 
     def _can_restamp_a_node(self) -> bool:
         idle = [node for node, item in enumerate(self._context.root.array) if item.chain is not None and not item.owes]
-        return any(self._context.may(Action.RESTAMP, node) for node in idle)
+        return any(map(self._may_restamp, idle))
 
     async def _take_or_end(self, action: Action, failure: str) -> None:
         if not await self._context.take_durably(action):

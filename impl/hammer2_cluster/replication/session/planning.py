@@ -18,6 +18,7 @@ from hammer2_cluster.storage.files.lenders import Disk, Lenders
 from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.lineage import committed_tid, last_write
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.replication import recovery
@@ -94,7 +95,12 @@ class Planner:
             changes = await self._survey_if_prompt(holder, version.tid, min(voters.values()))
             if not changes.is_whole:
                 self._obstacles.append(f"node {holder} has a damaged version, and too few others can outvote it")
-        full = [node for node, tid in voters.items() if not await self._has_room(node, changes.bytes_after(tid))]
+        full = [
+            node
+            for node, tid in voters.items()
+            if failures.too_small_for.get(node) == version.last_write
+            or not await self._has_room(node, changes.bytes_after(tid))
+        ]
         for node in full:
             failures.cannot_catch_up(node)
             self._obstacles.append(f"node {node} has no room for the last version")
@@ -134,6 +140,8 @@ class Planner:
         root = self._context.failures.root(node)
         if size <= root.volume.freemap.free_bytes or root.flags & CHAIN_FLUSH_MASK:  # it may hold a part of the copy
             return True
+        if root.volume.content is Content.ANY_TREE:  # its snapshots are a part of its version
+            return False
 
         async def may_free_space(volume: Volume) -> bool:
             snapshots_and_checkpoint = await Replicas.of({node: volume}).children({node: super_root_entry(volume)})
