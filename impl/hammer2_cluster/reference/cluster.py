@@ -326,6 +326,9 @@ class ReferenceCluster:
         """
         self._require_up(node)
         check_switches(halfway=halfway)
+        if not self._engine.has_quorum() and self._engine.failures.too_small_for:
+            self._engine.failures.another_chance()  # a node that has given up its copy must remount to vote
+            self._engine.step()
         if not self._engine.has_quorum():
             raise NoQuorumError("too few masters are connected")
         self._engine.resyncs[node].request = Request.HALFWAY if halfway else Request.WHOLE

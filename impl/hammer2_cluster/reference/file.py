@@ -36,6 +36,7 @@ class LockedFile(Lock):
             ViolationError: the file is not locked, or its lock is shared.
             NoQuorumError: too few masters are left. The lock is released, and all its changes are discarded.
             WouldBlockError: a master that is needed is locked by another client. The effect is the same.
+            NoSpaceError: too many disks are full. The effect is the same.
         """
         check_data(data)
         self._check_contract_after_unlock(modify, 0)

@@ -119,7 +119,7 @@ class Lock:
 
         Raises:
             ViolationError: the lock is not held, or an edit would not reach all nodes. Nothing is committed.
-            NoSpaceError: no node can store the commit.
+            NoSpaceError: the commit does not fit, or leaves no space for a deletion. Nothing is committed.
             UnknownOutcomeError: too few masters confirmed the commit. It takes effect as a whole or not at all.
         """
         if self.state is LockState.WAITING:

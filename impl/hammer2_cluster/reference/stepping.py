@@ -32,6 +32,7 @@ from hammer2_cluster.replication.resynchronization.resync import Resync, is_out_
 from hammer2_cluster.replication.resynchronization.snapshot_copy import SnapshotCopy
 from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.replication.resynchronization.tree_copy import Progress
+from hammer2_cluster.replication.session.reading import is_safe
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.replication.state.numbering import zero_sequence
 from hammer2_cluster.runners.inline import Inline
@@ -138,9 +139,12 @@ class SteppedEngine(Engine[Inline]):
         """The commits at which nodes have had different content after the same calls. Correct use leaves none."""
         self.deadlocks: Final[list[str]] = []
         """The waits in each deadlock that a remount has ended."""
+        self.owes_readmission = False
+        """Whether another lock has put off ``readmit_masters``. The end of each lock then tries again."""
         self.resyncs: Final[list[RequestedResync]] = []
         super().__init__(Inline(len(disks)), disks, clients=clients, semantics=semantics)
         for node, disk in enumerate(disks):
+            self.runner.nodes[node].limit = sys.maxsize  # only a lock makes a node late here, and that is no fault
             disk.on_power_loss = partial(self.failures.went_away, node)
         allocate = self.chains.kmalloc
         vars(self.chains)["kmalloc"] = lambda: ShownCluster(allocate().id)
@@ -218,7 +222,7 @@ class SteppedEngine(Engine[Inline]):
 
     def open_session(self, client: int) -> None:
         """Let a new session of an idle client decide which version counts, as far as it gets without waiting."""
-        if self._is_a_root_held(client):
+        if self._would_a_session_wait(client):
             return
         on, session, _, _ = self.clients[client]
         session.end()
@@ -233,7 +237,10 @@ class SteppedEngine(Engine[Inline]):
     def readmit_masters(self, client: int) -> None:
         """Open a session if most masters have remounted to discard a write, unless another client is about to."""
         in_sync = sum(map(self.is_in_sync, range(self.control.setup.masters)))
-        if in_sync < majority(self.control.setup) and self.has_quorum() and self.control.queue.first is None:
+        is_needed = in_sync < majority(self.control.setup) and self.has_quorum()
+        is_free = self.control.queue.first is None
+        self.owes_readmission = is_needed and (not is_free or self._would_a_session_wait(client))
+        if is_needed and is_free:
             self.open_session(client)
 
     def is_in_sync(self, n: int) -> bool:
@@ -298,6 +305,15 @@ class SteppedEngine(Engine[Inline]):
         """Return whether a new session would wait: it locks the directory on every node, not just on a quorum."""
         return any(self._excludes(root, client, shared=False) for root in self.roots().values())
 
+    def _would_a_session_wait(self, client: int) -> bool:
+        """A session that is given up in that wait has restamped only the other nodes, and leaves this one behind."""
+        late = (node.number for node in self.runner.nodes if client in node.waiting_clients())
+        return self._is_a_root_held(client) or any(map(self.is_in_sync, late))
+
+    def _must_stay_in_line(self, client: int, *, shared: bool) -> bool:
+        may_open_a_session = self.has_quorum() and not (shared and is_safe(self._context(client)))
+        return (may_open_a_session and self._would_a_session_wait(client)) or self.is_locked_out(client, shared=shared)
+
     def _excludes(self, chain: StoredChain, client: int, *, shared: bool) -> bool:
         others = (other for other in range(len(self.clients)) if other != client)
         return chain.lock.excludes(client, shared) and any(map(chain.lock.is_held_by, others))
@@ -305,7 +321,7 @@ class SteppedEngine(Engine[Inline]):
     def _admit_a_client(self) -> bool:
         """End the wait of the first client in line if nothing is in its way, and return whether it has ended."""
         for client, shared in self._lined_up.items():
-            if client == self.control.queue.first and not self.is_locked_out(client, shared=shared):
+            if client == self.control.queue.first and not self._must_stay_in_line(client, shared=shared):
                 del self._lined_up[client]
                 return True
         return False

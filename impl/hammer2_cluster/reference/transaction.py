@@ -22,9 +22,11 @@ from hammer2_cluster.reference.edits import Edits
 from hammer2_cluster.reference.filesystem import name_of, ranges_of
 from hammer2_cluster.reference.stepping import CALLER, SteppedEngine
 from hammer2_cluster.replication.errors import ClusterError, NoQuorumError, NotFoundError, UnknownOutcomeError
+from hammer2_cluster.replication.session.opening import NoRoomForSessionError
 from hammer2_cluster.replication.session.sessions import LOST, Unwritten
 from hammer2_cluster.storage.device.device import FullError
 from hammer2_cluster.storage.files.directory import lock_again, must_have_answered, shown, trusted
+from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.vocabulary import Lookup
 
@@ -60,6 +62,10 @@ class LockState(StrEnum):
 
 async def _nothing() -> None:
     """Do nothing."""
+
+
+def _is_full(volume: Volume) -> bool:
+    return isinstance(volume.refused or volume.failed, FullError)
 
 
 class Transaction:
@@ -99,8 +105,11 @@ class Transaction:
 
         self.engine.require_no_step()
         with self.engine.interruptible():
+            volumes = [] if self.shared else self._writing_masters()
             self._command = checked
             self.engine.step()
+            if isinstance(self.error, NoQuorumError):
+                self._blame_full_disks(volumes)
             if self._command is not None:
                 self.refuse_to_wait()
             self.raise_error()
@@ -134,21 +143,34 @@ class Transaction:
         """Unlock the target, and commit the write. Raises UnknownOutcomeError, NoSpaceError or ViolationError."""
         self._check_edits()
         with self.engine.interruptible():
-            volumes = [self.engine.failures.root(node).volume for node in self.engine.writing_nodes(self.client)]
+            volumes = self._writing_masters()
             self.state = LockState.RELEASED
             self.engine.step()
-            if self.error and volumes and all(isinstance(volume.failed, FullError) for volume in volumes):
-                self.error = NoSpaceError(f"no node can store the commit: {volumes[0].failed}")
-                self.engine.readmit_masters(self.client)
             self._stop(UnknownOutcomeError("the commit would wait for another client's lock; the outcome is unknown"))
+            late = [volume for volume in volumes if self.engine.runner.nodes[volume.hmp].owes]
+            if self.error and all(volume in late or _is_full(volume) for volume in volumes):  # so none has stored it
+                self._blame_full_disks(volumes)
+            if self.engine.owes_readmission:
+                self.engine.readmit_masters(self.client)
             self.raise_error()
+
+    def _writing_masters(self) -> list[Volume]:
+        nodes = self.engine.writing_nodes(self.client)
+        return [self.engine.failures.root(node).volume for node in nodes if node < self.engine.control.setup.masters]
+
+    def _blame_full_disks(self, volumes: list[Volume]) -> None:
+        """Replace the error of a write that has left no trace, if too few of these masters have had space for it."""
+        full = [volume for volume in volumes if _is_full(volume)]
+        if full and len(volumes) - len(full) < majority(self.engine.control.setup):
+            self.error = NoSpaceError(f"{full[0].refused or full[0].failed}; the lock commits nothing")
+            self.engine.readmit_masters(self.client)
 
     def cancel(self, reason: Exception | None = None) -> None:
         """End the transaction without a commit, and bring back the masters that have discarded its changes."""
         self.engine.require_no_step()
         with self.engine.interruptible():
             self._stop(reason)
-            if self.cluster is not None and not self.shared:
+            if self.engine.owes_readmission or (self.cluster is not None and not self.shared):
                 self.engine.readmit_masters(self.client)
 
     def note_restart(self, cause: str) -> None:
@@ -192,6 +214,8 @@ class Transaction:
             return UnknownOutcomeError(*error.args)
         if isinstance(error, Unwritten):  # only the empty version after another error is in doubt
             return NoQuorumError("too few masters are connected and in sync, and the lock has changed nothing")
+        if isinstance(error, NoRoomForSessionError):
+            return NoSpaceError(*error.args)
         if isinstance(error, UnavailableError):
             return NoQuorumError(*error.args)
         if isinstance(error, Fatal):

@@ -19,6 +19,7 @@ from hammer2_cluster.reference.inspection import engine_of
 from hammer2_cluster.storage.tree.inode_data import TABLE_AT
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_spec.vocabulary import ChainFlag
+from tests.support.reference_kit import assert_healthy
 
 SLAVE, CACHE = 3, 4
 
@@ -227,3 +228,25 @@ def test_a_master_that_a_reader_has_delayed_creates_no_snapshot_after_its_rollba
         assert cluster.leaks() == []
         write(cluster, b"later", 0)
         assert [cluster.snapshots(node) for node in range(3)] == [{}] * 3
+
+
+def test_a_late_reader_puts_no_master_out_of_sync():
+    cluster = ReferenceCluster(clients=3)
+    with cluster.lock_read_only(2):
+        with cluster.lock(0) as file:
+            file.modify(b"new")
+        with cluster.lock(1, shared=True) as file:
+            assert file.data == b"new"
+    assert_healthy(cluster)
+
+
+@pytest.mark.slow
+def test_a_read_only_lock_outlasts_a_write_of_forty_entries():
+    cluster = ReferenceCluster()
+    with cluster.lock_read_only(1) as reader:
+        with cluster.lock_directory() as directory:
+            directory.read(b"file")
+            for number in range(40):
+                directory.create(b"entry %d" % number)
+        assert reader.data == b""
+    assert_healthy(cluster)

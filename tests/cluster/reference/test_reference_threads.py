@@ -23,7 +23,7 @@ SHARED = Lookup.ALWAYS | Lookup.SHARED
 REFERENCE = "hammer2_cluster.reference"
 NO_LINE = Edit(
     f"{REFERENCE}.stepping:SteppedEngine._admit_a_client",
-    "client == self.control.queue.first and not self.is_locked_out(client, shared=shared)",
+    "client == self.control.queue.first and not self._must_stay_in_line(client, shared=shared)",
     "True",
 )
 """A client sends its requests although another one holds locks."""

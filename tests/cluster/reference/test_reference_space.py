@@ -1,0 +1,114 @@
+"""A full disk gives NoSpaceError, and can be emptied."""
+
+from contextlib import suppress
+
+import pytest
+
+from hammer2_cluster.reference import NoSpaceError, ReferenceCluster, UnknownOutcomeError
+from hammer2_cluster.reference import operations as op
+from hammer2_proofs.engines.mutation.injection import Edit, injected
+from hammer2_proofs.original.interleavings.cluster.interface.elements import find, make_block, make_inode, super_root
+from tests.support.reference_kit import assert_healthy
+
+pytestmark = pytest.mark.slow
+BALLAST = 100
+LEAVING_15_KIB = [65536] * 6 + [32768, 8192, 1024]
+NO_RESERVE = Edit("hammer2_cluster.storage.tree.reserve:require_reserve", "freemap.has_extents(MAX_RADIX, 1)", "True")
+
+
+def add_file(cluster, sizes):
+    with cluster.lock_directory() as lock:
+        file = make_inode(lock, lock.cluster, BALLAST)
+        for number, size in enumerate(sizes):
+            make_block(lock, file, number << 16, size=size)
+
+
+def add_entry(cluster, number):
+    with cluster.lock_directory() as lock:
+        make_inode(lock, lock.cluster, 200 + number)
+
+
+def snapshot(cluster, number):
+    with cluster.lock_directory() as lock:
+        assert lock.call(op.snapshot, lock.cluster, f"s{number}") == 0
+
+
+def delete(cluster, key, above=lambda lock: lock.cluster):
+    with cluster.lock_directory() as lock:
+        assert lock.call(op.delete, *find(lock, above(lock), key), op.Delete.PERMANENT) == 0
+
+
+def fill(cluster, add, first=0):
+    with pytest.raises(NoSpaceError):  # noqa: PT012 - any of the calls may be the last
+        for number in range(first, 100):
+            add(cluster, number)
+
+
+@pytest.mark.parametrize("masters", [1, 3])
+def test_a_disk_that_snapshots_have_filled_can_be_emptied(masters):
+    with ReferenceCluster(masters) as cluster:
+        add_file(cluster, LEAVING_15_KIB)
+        fill(cluster, snapshot)
+        delete(cluster, op.dirhash(b"s0"), super_root)
+        snapshot(cluster, 0)
+        assert_healthy(cluster)
+
+
+def test_a_file_whose_tables_a_snapshot_keeps_can_be_deleted_from_a_full_disk(cluster):
+    add_file(cluster, [65536] * 6 + [32768])
+    for number in range(8):
+        add_entry(cluster, number)
+    snapshot(cluster, 0)
+    fill(cluster, snapshot, first=1)
+    delete(cluster, 200)
+    delete(cluster, op.dirhash(b"s0"), super_root)
+    assert_healthy(cluster)
+
+
+def test_a_disk_without_space_for_a_session_says_so_and_can_be_read(cluster):
+    with injected(NO_RESERVE):
+        add_file(cluster, LEAVING_15_KIB)
+        fill(cluster, snapshot)
+    cluster.restart()
+    with pytest.raises(NoSpaceError, match="too full to open a session"):
+        cluster.lock()
+    with cluster.lock(shared=True) as file:
+        assert file.data == b""
+
+
+def test_a_disk_without_the_reserve_takes_a_commit_that_needs_no_more_space(cluster):
+    with injected(NO_RESERVE):
+        add_file(cluster, [65536] * 6 + [32768, 16384, 4096, 1024])
+    with cluster.lock() as file:
+        file.modify(b"new")
+    delete(cluster, BALLAST)
+    assert_healthy(cluster)
+
+
+def test_a_commit_that_does_not_fit_is_refused_beside_a_late_master(cluster):
+    add_file(cluster, LEAVING_15_KIB)
+    fill(cluster, snapshot)
+    before = cluster.snapshots(0)
+    with cluster.lock_read_only(1), pytest.raises(NoSpaceError), cluster.lock_directory() as lock:  # noqa: PT012 - the unlock raises
+        lock.read(b"file")
+        assert cluster.late_nodes == [0]
+        lock.call(op.snapshot, lock.cluster, "last")
+    assert_healthy(cluster)
+    assert cluster.snapshots(0) == before
+
+
+def test_a_failed_commit_that_no_node_can_copy_does_not_block_the_cluster(cluster):
+    add_file(cluster, [65536] * 4)
+    snapshot(cluster, 0)
+    delete(cluster, BALLAST)
+    with suppress(UnknownOutcomeError), cluster.lock_directory() as lock:
+        parent, file = find(lock, find(lock, super_root(lock), op.dirhash(b"s0"))[1], BALLAST)
+        lock.call(op.delete, parent, file, 0)
+        lock.call(op.rename, find(lock, lock.cluster, BALLAST)[0], file, 0, (BALLAST, 0))
+        cluster.fail(1, during="blocks")
+        cluster.fail(2, during="blocks")
+    cluster.reconnect(1)
+    cluster.reconnect(2)
+    for node in (0, 1, 2) * 2:
+        cluster.resync(node)
+    assert_healthy(cluster)
