@@ -22,6 +22,7 @@ from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMAL
 from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts
 from hammer2_proofs.original.interleavings.cluster.prepared import (
     BASIC,
+    BESIDE_A_LATE_MASTER,
     OF_HARD_WRITES,
     OF_SOFT_WRITES,
     OF_THE_OTHER_RULES,
@@ -80,6 +81,8 @@ STANDARD: Final[Sequence[Part]] = (
     Absences(BESIDE_A_READER, Coverage.ONCE),
     Replay(OF_THE_OTHER_RULES, depth=0),
     Retries(every=20),
+    Replay(BESIDE_A_LATE_MASTER, depth=1),
+    Interface.FULL_DISKS,
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -103,6 +106,8 @@ DEEP: Final[Sequence[Part]] = (
     Retries(every=1),
     Trees.OTHER_SINGLE,
     Explore(World("SMMM", writes=2, faults=2)),
+    Replay(BESIDE_A_LATE_MASTER, depth=2),
+    Interface.ALL_FULL_DISKS,
 )
 
 

@@ -182,6 +182,7 @@ def _further_weights(now: Situation) -> dict[str, float]:
         "read_entries": reading / 2,
         "cut": OFTEN if has_spare_master else RARE,
         "change": 2 * OFTEN if _is_commit_next(now) else 2 * URGENT,
+        "dawdle": RARE,
     }
 
 

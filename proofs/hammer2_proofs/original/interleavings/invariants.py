@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from enum import Enum, auto
 from functools import lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple, TypeVar, cast
@@ -35,6 +36,15 @@ from hammer2_spec.vocabulary import PfsType
 Checked = TypeVar("Checked")
 
 
+class Past(Enum):
+    """The worst event since the cluster was last idle with all masters in sync."""
+
+    CALM = auto()
+    DISCARDED = auto()
+    """A write was rolled back or refused."""
+    FAULT = auto()
+
+
 class Situation(NamedTuple):
     """The result of one step."""
 
@@ -45,6 +55,7 @@ class Situation(NamedTuple):
     running_before: Sequence[int] = ()
     """The masters that were up when the step began."""
     nodes_before: Sequence[Node] = ()
+    past: Past = Past.CALM
 
     def after(self, answers: Sequence[Answer], seen: Observation) -> "Situation":
         """Return the situation after the next step."""
@@ -344,6 +355,31 @@ def no_node_in_sync_needs_a_copy(now: Situation) -> Iterator[str]:
             yield f"node {number} counts as in sync at tid {node.tid:#x}, but a master is at {newest:#x}"
 
 
+def no_master_falls_out_of_sync_without_a_fault(now: Situation) -> Iterator[str]:
+    """Masters that are all in sync stay so until a fault, whatever the clients do.
+
+    They discard a write by remounting. The session that admits them again may wait until no lock is left.
+    """
+    if now.past is Past.CALM or (now.past is Past.DISCARDED and not now.seen.locks):
+        if lagging := [number for number in now.seen.masters if number in now.seen.lagging_nodes]:
+            yield f"masters {lagging} need a resync, although no node has failed"
+
+
+def past_after(before: Situation, now: Situation, *, is_fault: bool) -> Past:
+    """Return the past after a step. is_fault: whether the step is a crash, a cut or a restart, or plans one."""
+    seen = now.seen
+    if is_fault or seen.running_masters != seen.masters:
+        return Past.FAULT
+    if not seen.locks and set(seen.masters) <= set(seen.nodes_in(NodeState.IN_SYNC)):
+        return Past.CALM
+    writers = [lock.client for lock in before.seen.held_locks if not lock.shared]
+    is_discarded = any(
+        answer.reply is Reply.REFUSED or (answer.reply is Reply.RELEASED and answer.client in writers)
+        for answer, _ in now.answers
+    )
+    return Past.DISCARDED if is_discarded and before.past is Past.CALM else before.past
+
+
 def a_snapshot_holds_the_acknowledged_content(now: Situation) -> Iterator[str]:
     """Every copy keeps the contents from the time of the call. After the commit, a majority of the masters has one."""
     on_disks = [dict(node.snapshots) for node in now.seen.nodes]
@@ -400,7 +436,11 @@ OF_VOLUMES: Final = (
     a_failed_snapshot_leaves_nothing,
 )
 """Only the reference cluster shows blocks and snapshots. The model checks a snapshot within its call."""
-OF_SESSIONS: Final = (a_node_in_sync_is_at_the_quorums_tid, no_node_in_sync_needs_a_copy)
+OF_SESSIONS: Final = (
+    a_node_in_sync_is_at_the_quorums_tid,
+    no_node_in_sync_needs_a_copy,
+    no_master_falls_out_of_sync_without_a_fault,
+)
 """Only the reference cluster itself reports which nodes are in sync."""
 HEALING: Final = "every_state_can_heal"
 """Once the faults end, all nodes catch up. This concerns a state's future, so the machine and the searches check it."""

@@ -142,6 +142,10 @@ class Machine(MachineThatMustRun):
         """A client reads the first few names of the directory, each under a read-only lock. Some may be absent."""
         self.take(Step.of("read_entries", client=client))
 
+    def dawdle(self, client: int) -> None:
+        """The holder of an exclusive lock makes over a thousand calls, which queue up at a late node."""
+        self.take(Step.of("dawdle", client=client))
+
     def cut(self, node: int, after: int | None = None) -> None:
         """The link to a node is lost: now, or after so many more messages."""
         self.take(Step.of("cut", node=node, after=after))
@@ -185,9 +189,10 @@ class Machine(MachineThatMustRun):
         self._calls[step.rule] += 1
         self._writing_steps += step.rule in rules.WRITES
         self._failing_steps += step.rule in rules.FAULTS
-        before_step = self._now.seen
+        earlier, before_step = self._now, self._now.seen
         answers = self._subject.take(self._with_data(step))
-        self._now = self._now.after(answers, self._subject.observe())
+        now = earlier.after(answers, self._subject.observe())
+        self._now = now._replace(past=invariants.past_after(earlier, now, is_fault=step.rule in rules.FAULTS))
         self._unchecked.append(self._now)
         self._commits += sum(bool(before.acknowledged_change(answer)) for answer, before in self._now.answers)
         self._commits += sum(

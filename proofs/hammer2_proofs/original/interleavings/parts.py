@@ -12,6 +12,7 @@ from hammer2_proofs.original.interleavings.cluster.absences import Coverage, abs
 from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
 from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMALLEST, search_sequences
 from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts, search_classes
+from hammer2_proofs.original.interleavings.cluster.interface.filling import fillings
 from hammer2_proofs.original.interleavings.cluster.interface.losses import losses
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Outcome
 from hammer2_proofs.original.interleavings.cluster.interface.statements import documented_outcomes
@@ -165,6 +166,8 @@ class Interface(Enum):
     OTHER_OUTCOMES = "the documented outcomes, in further forms"
     LOSSES = f"each kind of lock loses each node, seed {DEFAULT_SEED}"
     ALL_LOSSES = "each kind of lock loses each node at every moment"
+    FULL_DISKS = f"each way of filling a disk, seed {DEFAULT_SEED}"
+    ALL_FULL_DISKS = "each way of filling a disk, from each amount of free space"
     CHANGES = f"two related changes of a tree, seed {DEFAULT_SEED}"
     UNEVEN = f"changes of uneven block tables beside a late node, seed {DEFAULT_SEED}"
 
@@ -174,6 +177,8 @@ class Interface(Enum):
             return list(uneven_cases(DEFAULT_SEED))
         if self is Interface.CHANGES:
             return [*related_pairs(DEFAULT_SEED), *outlived_elements()]
+        if self in (Interface.FULL_DISKS, Interface.ALL_FULL_DISKS):
+            return list(fillings(DEFAULT_SEED, deep=self is Interface.ALL_FULL_DISKS))
         if self in (Interface.LOSSES, Interface.ALL_LOSSES):
             return list(losses(DEFAULT_SEED, deep=self is Interface.ALL_LOSSES))
         return list(documented_outcomes(deep=self is Interface.OTHER_OUTCOMES))

@@ -74,6 +74,7 @@ def enabled_rules(seen: Observation, limits: Limits) -> dict[str, Choices]:
     if Feature.READ_ONLY in features:
         rules["lock_read_only"] = {"client": idle_clients}
         rules["read_entries"] = {"client": idle_clients[:1] if Feature.ENTRIES in features else []}
+        rules["dawdle"] = {"client": [lock.client for lock in exclusive if any(node.may_lag for node in seen.nodes)]}
     if Feature.CUTS in features:
         rules["cut"] = {"node": running_nodes, "after": MESSAGES_BEFORE_A_CUT}
     if Feature.ROLLBACK in features:

@@ -6,7 +6,7 @@ from itertools import permutations
 
 import pytest
 
-from hammer2_cluster.reference import ReferenceCluster, WouldBlockError
+from hammer2_cluster.reference import ReferenceCluster, UnknownOutcomeError, WouldBlockError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.contents import elements_in
 from hammer2_cluster.reference.inspection import NO_DEADLOCK, StrictCluster, disks_of, engine_of
@@ -142,7 +142,10 @@ def resync_behind_a_late_snapshot(cluster):
         above = directory.call(op.lookup_init, directory.cluster, 0)
         directory.call(op.lookup, above, 0, op.dirhash(b"file"), op.dirhash(b"file"), 0)
         directory.call(op.snapshot, directory.cluster, "late")
-        directory.rollback()
+        cluster.fail(1, during="blocks")
+        with pytest.raises(UnknownOutcomeError):
+            directory.unlock()
+        cluster.reconnect(1)
         cluster.resync(0)
 
 

@@ -4,7 +4,13 @@ import pytest
 
 from hammer2_cluster.reference import Decision, NodeState
 from hammer2_proofs.original.interleavings.expectations import Expectations, PlainRegister, Register
-from hammer2_proofs.original.interleavings.invariants import Situation, check, check_vote
+from hammer2_proofs.original.interleavings.invariants import (
+    Situation,
+    check,
+    check_vote,
+    no_master_falls_out_of_sync_without_a_fault,
+    past_after,
+)
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
     Lock,
@@ -142,6 +148,41 @@ def test_an_invariant_separates_two_similar_situations(name, legal, illegal):
     check(legal)
     with pytest.raises(AssertionError, match=f"^{name} is violated"):
         check(illegal)
+
+
+def step(*answers, nodes=(MASTER,) * 3, locks=(), is_fault=False):
+    return answers, Observation(nodes, locks), is_fault
+
+
+BEHIND = (MASTER._replace(state=NodeState.OUT_OF_SYNC), MASTER, MASTER)
+WRITER = step(locks=[READER, lock(1)])
+LAGGING, BESIDE_A_READER = step(nodes=BEHIND), {"nodes": BEHIND, "locks": [READER]}
+ROLLBACK = step(Answer(Reply.RELEASED, 1), **BESIDE_A_READER)
+CRASH = step(nodes=(FAILED, MASTER, MASTER))
+
+
+@pytest.mark.parametrize(
+    ("legal", "illegal"),
+    [
+        ([step(nodes=BEHIND, is_fault=True)], [step(is_fault=True), step(), LAGGING]),
+        ([CRASH, LAGGING], [CRASH, step(), LAGGING]),
+        ([CRASH, WRITER, LAGGING], [WRITER, LAGGING]),
+        ([WRITER, ROLLBACK], [WRITER, ROLLBACK, LAGGING]),
+        ([WRITER, ROLLBACK], [WRITER, step(Answer(Reply.RELEASED, 0), **BESIDE_A_READER)]),
+        ([step(Answer(Reply.REFUSED, 1), **BESIDE_A_READER)], [step(Answer(Reply.ACKNOWLEDGED, 1), **BESIDE_A_READER)]),
+        ([step(nodes=(MASTER, BEHIND[0]._replace(type=PfsType.SLAVE)))], [step(nodes=(MASTER, BEHIND[0]))]),
+    ],
+)
+def test_only_a_fault_or_a_discarded_write_excuses_a_master_that_lags(legal, illegal):
+    def violations(steps):
+        now = after()
+        for answers, seen, is_fault in steps:
+            following = now.after(answers, seen)
+            now = following._replace(past=past_after(now, following, is_fault=is_fault))
+        return list(no_master_falls_out_of_sync_without_a_fault(now))
+
+    assert not violations(legal)
+    assert violations(illegal)
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from hammer2_proofs.original.interleavings.cluster.absences import SHAPES, THREE
 from hammer2_proofs.original.interleavings.cluster.classes import moves
 from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
 from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts, search_classes
-from hammer2_proofs.original.interleavings.cluster.prepared import BASIC
+from hammer2_proofs.original.interleavings.cluster.prepared import BASIC, BESIDE_A_LATE_MASTER
 from hammer2_proofs.support.options import DEFAULT_SEED
 from tests.support.bug_kit import BUGS, with_each_of_its_bugs
 
@@ -93,6 +93,26 @@ def test_the_absences_of_the_standard_run_find_the_bug(name):
     standard = [part for part in command.STANDARD if isinstance(part, parts.Absences)]
     with BUGS[name].injected(with_contracts=True):
         assert any(run() for part in standard for run in part.runs().runs)
+
+
+@pytest.mark.long
+@with_each_of_its_bugs
+def test_a_bug_is_found_beside_a_late_master(bug):
+    assert parts.Replay(BESIDE_A_LATE_MASTER, depth=1) in command.STANDARD
+    with bug.injected(with_contracts=True):
+        failure = next(filter(None, (prepared.search(1).failure for prepared in BESIDE_A_LATE_MASTER)))
+        with pytest.raises(AssertionError, match=bug.shows):
+            exec(failure.program, {})  # noqa: S102 - our own output
+    exec(failure.program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.long
+@with_each_of_its_bugs
+def test_a_bug_is_found_on_a_full_disk(bug):
+    assert parts.Interface.FULL_DISKS in command.STANDARD
+    with bug.injected(with_contracts=True):
+        failures = filter(None, (case.failure() for case in reversed(parts.Interface.FULL_DISKS.cases())))
+        assert any(type(failure.error).__name__ == bug.shows for failure in failures)
 
 
 @pytest.mark.slow

@@ -40,5 +40,6 @@ class ReleasedMachine(Machine):
 
     def observe(self) -> None:
         """Look at the cluster again, after a call that bypassed the machine."""
-        self._now = self._now.after((), cast("ReferenceSubject", self._subject).look_again())
+        seen = cast("ReferenceSubject", self._subject).look_again()
+        self._now = self._now.after((), seen)._replace(past=invariants.Past.FAULT)  # that call may have been one
         self._unchecked.append(self._now)

@@ -1,4 +1,4 @@
-"""The rules ``inspect``, ``touch``, ``snapshot`` and ``move`` on the reference cluster, which call single operations.
+"""The rules of the reference cluster that call single operations, such as ``inspect``, ``touch`` and ``move``.
 
 Each raises NoQuorumError if an operation reports an error. The caller must then give up the lock.
 """
@@ -12,6 +12,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster, Inode, Iocb
 from hammer2_cluster.reference import FILE_NAME, NoQuorumError, operations
 from hammer2_cluster.reference.contents import data_in, listed_name
+from hammer2_cluster.runners.node import QUEUE_LIMIT
 from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
 from hammer2_proofs.original.interleavings.invariants import check_parent, violation
 from hammer2_proofs.original.interleavings.subject import MOVED
@@ -68,6 +69,12 @@ def touch(lock: reference.Lock, running: Callable[[], Collection[int]]) -> None:
     _expect_success(lock, focus is None, file)
     _set_attributes(lock, file, running)
     _expect_success(lock, lock.call(operations.modsync, file), file)
+
+
+def dawdle(lock: reference.Lock) -> None:
+    """Send more steps than a node of the store may owe."""
+    for operation in (operations.ref, operations.drop) * (QUEUE_LIMIT // 2):
+        lock.call(operation, lock.cluster)
 
 
 def snapshot(lock: reference.Lock, label: bytes) -> None:

@@ -113,6 +113,14 @@ OF_SOFT_WRITES: Final = (
     Prepared("a soft write after a merge that reached only a minority", _FAILED_MERGE + _SOFT_WRITE, _LAPTOP),
 )
 PREPARED: Final = (*OF_HARD_WRITES, *OF_SOFT_WRITES)
+_DELAYED_WRITE: Final = (Step.of("lock_read_only", client=2), *_WRITE)
+_WITH_READERS: Final = Bounds(clients=3, phases=(), extras=("read_only", "rollback"))
+BESIDE_A_LATE_MASTER: Final = (
+    Prepared("a write that a reader delays", _DELAYED_WRITE, _WITH_READERS),
+    Prepared("a commit that a reader delays", _DELAYED_WRITE + _client("unlock"), _WITH_READERS),
+    Prepared("a rollback that a reader delays", _DELAYED_WRITE + _client("rollback"), _WITH_READERS),
+)
+"""No fault has happened in these."""
 _NEW_TREES: Final = (
     _client("lock_directory")
     + _client("change", change=("plant", (ROOT,), "three levels"))
@@ -123,6 +131,7 @@ OF_THE_OTHER_RULES: Final = (
     Prepared(
         "new trees behind a lost link", _nodes("cut", 0) + _NEW_TREES, Bounds(clients=1, extras=("trees", *WITH_CUTS))
     ),
+    Prepared("a long write that a reader delays", _DELAYED_WRITE + _client("dawdle"), _WITH_READERS),
     *OF_SOFT_WRITES,
 )
 """Their own steps have the rules that no absence of the standard run has."""

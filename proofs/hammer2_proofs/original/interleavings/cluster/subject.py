@@ -175,6 +175,10 @@ class ReferenceSubject:
         with self._giving_up_on_refusal(client) as lock:
             calls.touch(lock, lambda: self._cluster.mounted_nodes)
 
+    def _dawdle(self, client: int) -> None:
+        with self._giving_up_on_refusal(client) as lock:
+            calls.dawdle(lock)
+
     def _snapshot(self, client: int) -> Answer | None:
         label = b"snapshot %d" % next(self._snapshot_numbers)
         with self._giving_up_on_refusal(client) as lock:

@@ -6,6 +6,7 @@
     elements     the types of element, and the operations that find and edit one
     kinds        the kinds of lock, and the sizes of the directory
     losses       each kind of lock meets the loss of each node
+    filling      each way of filling a disk meets each amount of free space
     outcomes     a statement of the manual as a function, and its runs
     statements   those functions, by topic
 

@@ -179,15 +179,15 @@ def a_resync_goes_on_after_an_unlock(kind: str, crashes: bool, form: Form) -> No
 
 
 @statement(A_SPARE_MASTER, is_long=True)
-def a_node_that_is_too_late_is_remounted(form: Form) -> None:
-    """Its queue has a limit. The writer goes on, and the reader that has delayed the node loses it."""
+def a_late_node_takes_a_write_of_any_length(form: Form) -> None:
+    """Its queue has no limit, unlike in the store. The reader that has delayed it keeps its data."""
     with ClusterInForm(form) as cluster:
         with cluster.lock_read_only(1) as reader, cluster.lock() as file:
             for _ in range(QUEUE_LIMIT):
                 file.call(op.ref, file.cluster)
             file.modify(NEW)
-            expect(reader.retained, None)
-        heal(cluster)
+            expect((reader.retained, reader.data), (0, OLD))
+        expect_health(cluster)
         expect(cluster.nodes[0].data, NEW)
 
 
@@ -264,8 +264,6 @@ def a_master_without_space_for_the_last_version_makes_no_quorum(form: Form) -> N
         with raising(NoQuorumError):
             cluster.lock()
         cluster.reconnect(1)
-        if form.has_snapshots:  # each session has counted on their space, and has restamped the version without node 1
-            cluster.resync(1)
         expect(cluster.lock().data, NEW)
 
 

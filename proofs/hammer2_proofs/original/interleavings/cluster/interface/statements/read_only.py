@@ -128,9 +128,6 @@ def only_masters_vote_and_only_a_resync_fills_the_others(follower: str, form: Fo
 
 @statement(
     A_SPARE_MASTER,
-    Only("space", ["plenty"], "that reader gets the late master reported as damaged, and its repair needs space").when(
-        event=["a reader"]
-    ),
     change=["file", "directory", "snapshot"],
     event=["commit", "a reader", "rollback", "its crash", "another crash"],
 )
@@ -159,9 +156,9 @@ def a_retained_master_delays_a_write(change: str, event: str, form: Form) -> Non
                     modify(writer, b"later")
             else:
                 writer.rollback()
-        if event == "commit":
+        if event in ("commit", "a reader", "rollback"):
             expect(nodes_in(cluster, NodeState.IN_SYNC), list(range(form.majority + 1)))
-            expect((cluster.nodes[0].data, cluster.late_nodes, cluster.leaks()), (NEW, [], []))
+            expect((cluster.nodes[0].data, cluster.late_nodes, cluster.leaks()), (NEW if is_committed else OLD, [], []))
         heal(cluster)
         expect(cluster.nodes[0].data, NEW if is_committed else OLD)
         expect(cluster.snapshots(0), {b"kept": SIZES["small"]} if is_committed and change == "snapshot" else {})

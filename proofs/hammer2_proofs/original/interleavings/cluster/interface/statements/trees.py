@@ -235,7 +235,11 @@ def a_search_of_the_super_root_needs_every_node(obstacle: str, form: Form) -> No
         heal(cluster)
 
 
-@statement(A_SPARE_MASTER, ending=["unlock", "rollback"], waiting=["its resync", "the resync of a slave", "a writer"])
+@statement(
+    A_SPARE_MASTER,
+    ending=["unlock", "rollback", "a failed commit"],
+    waiting=["its resync", "the resync of a slave", "a writer"],
+)
 def a_late_snapshot_leaves_no_deadlock(ending: str, waiting: str, form: Form) -> None:
     """The late node has the root locked twice when it gets to the super-root, which others lock first."""
     with ClusterInForm(form, clients=3, slaves=1) as cluster:
@@ -244,7 +248,15 @@ def a_late_snapshot_leaves_no_deadlock(ending: str, waiting: str, form: Form) ->
             directory = cluster.lock_directory()
             file_in(directory)
             expect(directory.call(op.snapshot, directory.cluster, "late"), 0)
-            getattr(directory, ending)()
+            if ending == "a failed commit":  # the late node then needs a copy
+                for node in range(1, form.spare_masters + 1):
+                    cluster.fail(node, during=Phase.BLOCKS)
+                with raising(UnknownOutcomeError):
+                    directory.unlock()
+                for node in range(1, form.spare_masters + 1):
+                    cluster.reconnect(node)
+            else:
+                getattr(directory, ending)()
             if waiting == "a writer":
                 cluster.lock(2, queue=True)
             else:
@@ -252,7 +264,11 @@ def a_late_snapshot_leaves_no_deadlock(ending: str, waiting: str, form: Form) ->
         for lock in cluster.locks:
             lock.unlock()
         heal(cluster)
-        expect(list(cluster.snapshots(0)), [b"late"] if ending == "unlock" else [])
+        expect(
+            list(cluster.snapshots(0)),
+            [b"late"] if ending != "rollback" else [],
+            [b"late"] if ending == "unlock" else [],
+        )
         cluster.write()
 
 
