@@ -36,8 +36,6 @@ Result = TypeVar("Result")
 
 LONGEST_PAUSE: Final = 64
 """The most ticks between two attempts of an operation."""
-FEW_CLUSTERS: Final = 32
-"""A client prunes its known clusters only if it has more."""
 
 
 @dataclass(slots=True, eq=False)
@@ -101,7 +99,6 @@ class FrontEnd:
         """The reads whose callback is still to come. They go on beside the client's later operations."""
         self._known: dict[int, Cluster] = {}
         """The clusters for which steps were sent, by id. Unreferenced ones are pruned periodically."""
-        self._prunes_beyond = FEW_CLUSTERS
         self.may_join = True
         """Whether a returning node joins at once, or only with the next operation."""
         self.longest_step: int | None = None
@@ -374,11 +371,10 @@ class FrontEnd:
             self._nodes.overrun(number)
 
     def _remember(self, *clusters: Cluster) -> None:
-        if len(self._known) > self._prunes_beyond:
+        if len(self._known) > 32:
             self._known = {
                 cluster_id: known for cluster_id, known in self._known.items() if known.refs > 0 or known.late()
             }
-            self._prunes_beyond = max(FEW_CLUSTERS, 2 * len(self._known))  # a late node can keep thousands
         for cluster in clusters:
             self._known[cluster.id] = cluster
 

@@ -31,7 +31,7 @@ from hammer2_cluster.storage.tree.chains import StoredChains, own
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.lineage import Receipt, read_receipt
 from hammer2_cluster.storage.tree.making import open_volume
-from hammer2_cluster.storage.tree.promises import read_promise
+from hammer2_cluster.storage.tree.promises import EPOCH_BITS, read_promise
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import ANY_TID
 from hammer2_spec.original.semantics import REPAIRED_2
@@ -187,10 +187,15 @@ class Failures:
             self._cannot_read(chain)
 
     def _is_late(self, node: int) -> bool:
-        """Return whether a node has yet to flush a version that another has. A reader can overtake that flush."""
+        """Return whether a node has yet to flush a write that another has. A reader can overtake that flush.
+
+        A node that the write's session has not restamped will never get it.
+        """
         now = self._control.now
         state = now.node(node)
-        return state.eligible and any(other.durable_tid > state.durable_tid for other in now.nodes())
+        newest = max(other.durable_tid for other in now.nodes())
+        is_in_its_session = state.eligible and state.volatile_tid >> EPOCH_BITS == newest >> EPOCH_BITS
+        return is_in_its_session and state.durable_tid < newest
 
     def _cannot_read(self, chain: Chain) -> None:
         volume = own(chain).volume
