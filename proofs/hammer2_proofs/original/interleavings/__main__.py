@@ -96,7 +96,7 @@ DEEP: Final[Sequence[Part]] = (
     Explore(World("MMM", broken_sessions=True)),
     Absences(THREE_MASTERS, Coverage.ALL),
     *(Absences(shape, Coverage.PAIRS) for shape in _OTHER_SHAPES),
-    Classes(Scope(clients=2), pinned=Counts(608, 5099, 8)),
+    Classes(Scope(clients=2), pinned=Counts(608, 5102, 9)),
     Classes(Scope(1, (COMMIT_PHASES, (Phase.PROMISE,), (Phase.READ,))), pinned=Counts(371, 4409, 6)),
     Trees.PAIRS,
     Interface.OTHER_OUTCOMES,
