@@ -12,15 +12,15 @@ import click
 
 from hammer2_oracle.selfcheck.claims.ledger import checks, findings_of
 from hammer2_spec.original.claims import CLAIMS, GAPS, providers_of
-from hammer2_spec.original.findings import FINDINGS
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
+USUAL_PROVIDERS: Final = "the operations, and so ReferenceCluster and the store"
 HEAD: Final = """# Claims
 
 A claim is a promise in the comments of [the original](../explanation/trusted-base.md#the-original), whose lines are
 given in parentheses. `hammer2-cluster claims --verbose` shows the latest results. `make pages` writes this page.
-Each claim names the code that implements it: [the operations](operations.md),
-[`ReferenceCluster`](reference-cluster.md) or the store.
+Unless a claim names other code, [the operations](operations.md) implement it, and so do
+[`ReferenceCluster`](reference-cluster.md) and the store. The page of each finding names its repair.
 A part that the original leaves undefined, or that is implemented differently, is marked in bold.
 
 `hammer2-cluster claims C34` lists the checks of one claim, and the mutants that each has killed.
@@ -37,7 +37,7 @@ A check has the strength of its step. The checks of `operations` count as explor
 
 def page() -> str:
     """Return the text of the page."""
-    return "\n".join([HEAD, *_claims()]) + "\n"
+    return "\n".join([HEAD, *_claims()]).replace("\n\n\n", "\n\n") + "\n"
 
 
 def _claims() -> Iterator[str]:
@@ -48,12 +48,12 @@ def _claims() -> Iterator[str]:
             yield f"## {section}\n"
         where = f" ({claim.lines})" if claim.lines else ""
         yield f"**{number}**{where} {claim.promise}\n"
-        yield f"- implemented by {providers_of(number)}"
+        if (providers := providers_of(number)) != USUAL_PROVIDERS:
+            yield f"- implemented by {providers}"
         if gap := GAPS.get(number):
             yield f"- **{gap.status}**: {gap.part}"
-        for finding in findings_of(number):
-            repair = FINDINGS[finding].repair
-            yield f"- broken by the original: [{finding}](findings/{finding}.md), repaired by `{repair}`"
+        if links := [f"[{finding}](findings/{finding}.md)" for finding in findings_of(number)]:
+            yield f"- broken by the original: {', '.join(links)}"
         yield ""
 
 

@@ -19,6 +19,7 @@ from mkdocs.structure.files import File, Files, InclusionLevel
 from mkdocs.structure.pages import Page
 
 from hammer2_cluster.core.program import NAME
+from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_oracle.cli import main
 
 ROOT: Final = Path(__file__).resolve().parent.parent
@@ -127,23 +128,37 @@ def commands_page() -> str:
 
 
 def summary_of(value: object) -> str:
-    """Return the first line of the docstring of a class, function or property. Other values are constants."""
-    if not (inspect.isclass(value) or inspect.isroutine(value) or isinstance(value, property)):
-        return "A constant."
+    """Return the first line of the docstring of a class, function or property."""
     return (value.__doc__ or "").partition("\n")[0].replace("``", "`").replace("|", "\\|")
 
 
+def shared_summary_of(value: object) -> str | None:
+    """Return the summary of the row that a constant or an operation shares with the others, or else None."""
+    if not (inspect.isclass(value) or inspect.isroutine(value)):
+        return "Constants."
+    return "See [their clauses](operations.md)." if value in OPERATIONS else None
+
+
 def api_rows(module_name: str, names: list[str], described: set[type]) -> Iterator[str]:
-    """Yield a table row for each name, and for each public method and property of a class not yet described."""
+    """Yield a table row for each name, and for each public method and property of a class not yet described.
+
+    The constants share one row. So do the 33 operations, which have a page of their own.
+    """
     module = import_module(module_name)
+    shared: dict[str, list[str]] = {}
     for name in names:
         value = getattr(module, name)
+        if summary := shared_summary_of(value):
+            shared.setdefault(summary, []).append(f"`{name}`")
+            continue
         yield f"| `{name}` | {summary_of(value)} |"
         if inspect.isclass(value) and value not in described:
             described.add(value)
             for member_name, member in vars(value).items():
                 if not member_name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property)):
                     yield f"| `{name}.{member_name}` | {summary_of(member)} |"
+    for summary, group in shared.items():
+        yield f"| {', '.join(group)} | {summary} |"
 
 
 def api_page() -> str:
