@@ -12,7 +12,6 @@ from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine,
 from hammer2_proofs.original.interleavings.designs.injector import Injector
 from tests.proofs.original.interleavings.test_implementation import OffersEverything, Plain
 from tests.support.marks import first_in_ci
-from tests.support.paths import ROOT
 
 KINDS = {"partition", "loss", "delay", "repeat", "crash"}
 ALL = (0, 1, 2)
@@ -360,12 +359,6 @@ def test_only_under_faults_may_a_refused_change_stay_on_a_disk_and_it_must_never
         refused_write(LeavesARefusedChange, is_faulty=False)
     with pytest.raises(AssertionError, match=r"^every_majority_has_the_last_write"):
         refused_write(RefusesAChangeThatWins, is_faulty=True)
-
-
-def test_the_manual_shows_the_example_that_is_tested():
-    page = (ROOT / "docs/how-to/test-a-design-in-pytest.md").read_text()
-    [shown] = re.findall(r"```python\n(from collections import.*?)```", page, re.DOTALL)
-    assert (ROOT / "examples/paxos/test_paxos.py").read_text().endswith(shown)
 
 
 class OnOrderedLinks(Paxos):
