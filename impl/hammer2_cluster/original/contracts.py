@@ -205,6 +205,7 @@ def search_contracts(*repairs: str) -> Callable[[Function], Function]:
             lookups.an_ascent_keeps_the_mode_of_the_locks,
             lookups.each_node_searches_the_rest_of_the_range,
             lookups.only_readable_members_are_asked,
+            lookups.a_search_leaves_an_unreadable_block,
             lookups.every_readable_member_is_asked,
             lock_order.no_search_ascends_on_one_node_alone,
             lookups.a_search_without_an_agreed_answer_refuses_the_parent,

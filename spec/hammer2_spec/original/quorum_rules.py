@@ -107,7 +107,7 @@ def is_resolved(on: RunnerView, cluster: ClusterView, follows: int | None = None
 
 def permitted_foci(on: RunnerView, cluster: ClusterView, follows: int | None) -> list[int | None]:
     """Return ``follows`` if that slot can serve, or else all with the type, tid and error of the specified focus."""
-    return _permitted_foci(_members_of(on, cluster), _masters_of(on, cluster), follows)
+    return _permitted_foci(_members_of(on, cluster), masters_of(on, cluster), follows)
 
 
 def specified_verdict(on: RunnerView, cluster: ClusterView, follows: int | None = None) -> Verdict:
@@ -116,7 +116,7 @@ def specified_verdict(on: RunnerView, cluster: ClusterView, follows: int | None 
     The focus is in the slot ``follows`` instead, if that member is trusted, and has the same type and tid. The tids of
     super-roots belong to different devices, and do not count.
     """
-    return _specified(_members_of(on, cluster), _masters_of(on, cluster), follows)
+    return _specified(_members_of(on, cluster), masters_of(on, cluster), follows)
 
 
 # ---- the members that count
@@ -129,7 +129,7 @@ def type_in(cluster: ClusterView, slot: int) -> int:
 
 def trusted_slots(on: RunnerView, cluster: ClusterView) -> tuple[int, ...]:
     """Return the masters and slaves at the quorum's tid, and the error-free members that decide alone."""
-    return _trusted_slots(_members_of(on, cluster), _masters_of(on, cluster))
+    return _trusted_slots(_members_of(on, cluster), masters_of(on, cluster))
 
 
 def slots_at_the_tid_of(on: RunnerView, cluster: ClusterView, focus: ChainView) -> list[int]:
@@ -169,7 +169,7 @@ def slots_with(on: RunnerView, cluster: ClusterView, access: int) -> list[int]:
 
 def is_majority(on: RunnerView, cluster: ClusterView, slots: Iterable[int]) -> bool:
     """Return whether these slots include more than half of the masters."""
-    return 2 * sum(type_in(cluster, slot) == PfsType.MASTER for slot in slots) > (_masters_of(on, cluster) or 0)
+    return 2 * sum(type_in(cluster, slot) == PfsType.MASTER for slot in slots) > (masters_of(on, cluster) or 0)
 
 
 def are_enough(on: RunnerView, cluster: ClusterView, slots: Collection[int]) -> bool:
@@ -185,7 +185,7 @@ def readable_among(
     flags: int | None = None,
 ) -> set[int]:
     """Return the readable slots if the cluster had these chains, with errors in ``failed``. No flags: after a vote."""
-    members, masters = _members_among(on, cluster, chains, failed), _masters_of(on, cluster)
+    members, masters = _members_among(on, cluster, chains, failed), masters_of(on, cluster)
     access = CLUSTER_RDOK & (_specified(members, masters, None).flags if flags is None else flags)
     return {slot for slot in _trusted_slots(members, masters) if access & _GRANTS[type_in(cluster, slot)]}
 
@@ -194,7 +194,7 @@ def foci_among(
     on: RunnerView, cluster: ClusterView, chains: Mapping[int, ChainView], failed: Collection[int], follows: int | None
 ) -> list[int | None]:
     """Return ``permitted_foci`` if the cluster had these chains, with errors in ``failed``."""
-    return _permitted_foci(_members_among(on, cluster, chains, failed), _masters_of(on, cluster), follows)
+    return _permitted_foci(_members_among(on, cluster, chains, failed), masters_of(on, cluster), follows)
 
 
 # ---- reading a cluster
@@ -210,7 +210,7 @@ _Property = Callable[[Configuration, Verdict], bool]
 def _satisfies(on: RunnerView, cluster: ClusterView, *required: _Property) -> bool:
     """Apply properties to a cluster's members, and to its present focus, error and access flags."""
     verdict = focus_slot_of(cluster), cluster.error, cluster.flags & _ACCESS
-    return _all_hold(required, _members_of(on, cluster), _masters_of(on, cluster), verdict)
+    return _all_hold(required, _members_of(on, cluster), masters_of(on, cluster), verdict)
 
 
 @lru_cache(maxsize=4096)
@@ -235,7 +235,7 @@ def _trusted_slots(members: _Members, masters: int | None) -> tuple[int, ...]:
 @lru_cache(maxsize=4096)
 def _specified(members: _Members, masters: int | None, follows: int | None) -> Verdict:
     configuration = _configuration(members, masters)
-    outcome, focus, error, flags = resolve(*configuration, REPAIRED)  # ``_masters_of`` has counted the masters
+    outcome, focus, error, flags = resolve(*configuration, REPAIRED)  # ``masters_of`` has counted the masters
     slots = configuration.slots
     if focus is not None and follows in _trusted_slots(members, masters) and slots[follows].type == slots[focus].type:
         is_as_good = slots[follows].type == PfsType.SUPROOT or slots[follows].tid == slots[focus].tid
@@ -303,7 +303,7 @@ def voting_tid(on: RunnerView, chain: ChainView) -> int:
     return chain.bref.mirror_tid
 
 
-def _masters_of(on: RunnerView, cluster: ClusterView) -> int | None:
+def masters_of(on: RunnerView, cluster: ClusterView) -> int | None:
     """Return the number of masters, of which a quorum is more than half."""
     if cluster.pmp is None:
         return None

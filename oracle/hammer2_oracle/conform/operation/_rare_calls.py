@@ -183,3 +183,10 @@ def after_a_refusal(operation: str, caller: Caller) -> Arguments:
         "delete": (parent, element, 0),
     }
     return arguments.get(operation, (parent, 0))
+
+
+def load_after_a_search(caller: Caller) -> Arguments:
+    """Load a directory after a search, which refuses it if its sound members disagree."""
+    parent = caller.directory()
+    caller.do(lookups.lookup, parent, KEY_MAX, 0, KEY_MAX, 0)
+    return parent, lambda _: None, object()

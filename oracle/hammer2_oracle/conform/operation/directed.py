@@ -31,6 +31,7 @@ from hammer2_oracle.conform.operation.generation import (
     with_a_slave,
 )
 from hammer2_proofs.original.operations.chain_model import NodeSpec
+from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import BrefType
@@ -66,6 +67,7 @@ SETTINGS: Final = (
         for world in (THREE_MASTERS, WITH_SOFT_MEMBERS, RIVALS, SUPER_ROOTS)
     ),
     *(Setting("load_async", world, arguments=_rare_calls.load_without_a_focus) for world in _AT_TWO_TIDS),
+    Setting("load_async", WORLDS["three masters of which none agree"], arguments=_rare_calls.load_after_a_search),
 )
 
 

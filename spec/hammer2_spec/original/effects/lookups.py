@@ -155,6 +155,27 @@ def every_readable_member_is_asked(
     )
 
 
+def a_search_leaves_an_unreadable_block(
+    on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
+) -> Holds:
+    """Under `repaired-3`, a bad block table fails only the searches that it covers (F48).
+
+    So any other search returns to the directory also for a slot with an error, and then asks that node. Otherwise the
+    element would lack a sound node, and the next write would mark it. A search that cannot succeed need not do this.
+    """
+    if not OLD.failed_slots or ends_without_a_search(cparent, cluster, key_end, OLD):
+        return True
+    if cparent.error and a_search_fails_only_if_no_answer_can_win(on, cparent, key_beg, key_end, OLD, cluster):
+        return True
+    for slot in sorted(electorate_of(on, cparent, cluster, key_beg, key_end, OLD).required & OLD.failed_slots):
+        block = OLD.entry.before[cparent].members[slot]
+        if rules.owner_of(block) not in OLD.entry.last_calls("lock") and slot not in searches_of(cparent, OLD):
+            found = f"left at {chain_text(block)}, which has an error, but does not cover the range"
+            allowed = f"moved to its directory, {chain_text(rules.owner_of(block))}, and then asked"
+            return Breach(Stage.CALLS, f"slot {slot} of cparent", found, allowed)
+    return True
+
+
 def an_ascent_keeps_the_mode_of_the_locks(flags: int, OLD: Old) -> Holds:
     """A search that returns to the directory locks it, and a scan's element, shared exactly with LOOKUP_SHARED."""
     for call in OLD.entry.calls("lock"):
@@ -183,7 +204,7 @@ def a_search_without_an_agreed_answer_refuses_the_parent(
         return is_refused("cparent", cparent, "because it has an error")
     if agreeing_slots(on, cparent, searches_of(cparent, OLD)):
         return True
-    return is_refused("cparent", cparent, f"because no answer wins: {answers_text(cparent, OLD)}")
+    return is_refused("cparent", cparent, f"because {answers_text(on, cparent, OLD)}")
 
 
 def a_search_fails_only_if_no_answer_can_win(
@@ -201,8 +222,8 @@ def a_search_fails_only_if_no_answer_can_win(
     possible = [votes | dict.fromkeys(unasked, answer) for answer in (None, *votes.values())]
     if not foci or not all(any(winning_slots(on, cparent, focus, each) for each in possible) for focus in foci):
         return True
-    why = votes_text(cparent, foci[0], votes) + (f"; the slots {set_text(unasked)} were not asked" if unasked else "")
-    return Breach(Stage.DECISION, "cparent.error", error_text(cparent.error), f"0, because an answer can win: {why}")
+    why = votes_text(on, cparent, foci[0], votes) + (f", but {set_text(unasked)} must be asked too" if unasked else "")
+    return Breach(Stage.DECISION, "cparent.error", error_text(cparent.error), f"0, because {why}")
 
 
 def the_result_is_the_least_agreed_element_in_the_range(
@@ -228,7 +249,7 @@ def the_result_is_the_least_agreed_element_in_the_range(
     found: list[ChainView | None] = [None] if element is None else [*chains_of(element)]
     if all(chain in agreed for chain in found):
         return True
-    allowed = f"{', '.join(dict.fromkeys(map(chain_text, agreed))) or 'NULL'}, because {answers_text(cparent, OLD)}"
+    allowed = f"{', '.join(dict.fromkeys(map(chain_text, agreed))) or 'NULL'}, because {answers_text(on, cparent, OLD)}"
     return Breach(Stage.MEMBERS, "the element", ", ".join(map(chain_text, found)), allowed)
 
 
@@ -245,7 +266,9 @@ def the_element_has_exactly_the_agreeing_members(
     )
     if not agreed:
         return Breach(Stage.MEMBERS, "result.cluster", "a cluster", "NULL, because no element has won")
-    return same_slots("result.cluster", members_of(element), agreed, lambda: f", because {answers_text(cparent, OLD)}")
+    return same_slots(
+        "result.cluster", members_of(element), agreed, lambda: f", because {answers_text(on, cparent, OLD)}"
+    )
 
 
 def exactly_the_outvoted_members_leave_the_parent(on: RunnerView, cparent: ClusterView, OLD: Old) -> Holds:
@@ -263,7 +286,10 @@ def exactly_the_outvoted_members_leave_the_parent(on: RunnerView, cparent: Clust
         unreadable |= {slot for slot, chain in parents.items() if chain.error or rules.owner_of(chain).error}
         staying -= unreadable - members.keys()
     return same_slots(
-        "cparent", members, staying, lambda: f", because {answers_text(cparent, OLD) if agreed else 'no answer wins'}"
+        "cparent",
+        members,
+        staying,
+        lambda: f", because {answers_text(on, cparent, OLD) if agreed else 'no answer wins'}",
     )
 
 
@@ -342,7 +368,10 @@ def _skips_nothing(cparent: ClusterView, found: list[ChainView], key_next: int, 
 
 
 def key_next_skips_no_element_of_any_member(cparent: ClusterView, result: Found, OLD: Old) -> Holds:
-    """It is behind the element, and at most the least `key_next` that the element's nodes have answered."""
+    """It is behind the element, and at most the least `key_next` that the element's nodes have answered.
+
+    The caller's earlier value plays no part, and neither does the answer of a node that lacks the element (F14).
+    """
     element, key_next = result
     return element is None or _skips_nothing(cparent, chains_of(element), key_next, OLD)
 

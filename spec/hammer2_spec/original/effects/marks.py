@@ -74,8 +74,12 @@ def _are_exact(cluster: ClusterView, took: set[int], damaged: set[int], old: Old
         expected |= nodes - took if nodes & took else nodes & damaged
     if set(cluster.pmp.behind) == expected:
         return True
-    why = f"{set_text(old.marks.slots)} were marked, the write stands on {set_text(took)}"
-    allowed = f"{set_text(expected)}, because {why}, and it has damaged {set_text(damaged)}"
+    if standing := took - old.marks.slots:
+        why = f"the unmarked nodes {set_text(standing)} took the write, so every other node of their group is marked"
+    else:
+        why = "the write stands on no unmarked node, so only a damaged node is marked"
+    facts = f"{set_text(old.marks.slots)} were marked before, and {set_text(damaged)} are damaged"
+    allowed = f"{set_text(expected)}: {why}; {facts}"
     return Breach(Stage.MARKS, "the set of marked nodes", set_text(cluster.pmp.behind), allowed)
 
 

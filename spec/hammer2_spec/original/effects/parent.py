@@ -52,7 +52,8 @@ def each_slot_holds_the_parent_of_its_member(cluster: ClusterView, result: Clust
 
 def _directory_of(above: ChainView) -> Hashable:
     above = rules.owner_of(above)
-    return None if above.bref.flags & BrefFlag.PFSROOT else element_of(above)  # a root's key differs between nodes
+    is_a_root = above.bref.flags & BrefFlag.PFSROOT  # its key differs between nodes
+    return "the root of a PFS, with bflags PFSROOT" if is_a_root else element_of(above)
 
 
 def votes_on_the_directory(
@@ -71,8 +72,8 @@ class _Ballot(NamedTuple):
     is_agreed: bool
     outvoted: set[int]
 
-    def reason(self, cluster: ClusterView) -> str:
-        return f"because {votes_text(cluster, self.foci[0], self.votes)}"
+    def reason(self, on: RunnerView, cluster: ClusterView) -> str:
+        return f"because {votes_text(on, cluster, self.foci[0], self.votes)}"
 
 
 def _ballot(on: RunnerView, cluster: ClusterView, result: ClusterView, old: Old) -> _Ballot:
@@ -93,11 +94,12 @@ def a_parent_without_an_agreed_directory_is_refused(
 ) -> Holds:
     """Every unmarked member whose parent is sound votes, whatever its own tid, error or role is.
 
-    The answer is the type, key, keybits and size of the parent or, for a block table, of its inode. All roots of a PFS
-    count as equal. It wins with a majority of all masters or, if the child's focus decides alone, with that focus.
+    The answer is the type, key, keybits and size of the parent or, for a block table, of its inode. If that has PFSROOT
+    in `bflags`, the answer is only "a root", which equals no other directory. An answer wins with a majority of all
+    masters or, if the child's focus decides alone, with that focus.
     """
     ballot = _ballot(on, cluster, result, OLD)
-    return ballot.is_agreed or is_refused("result", result, ballot.reason(cluster))
+    return ballot.is_agreed or is_refused("result", result, ballot.reason(on, cluster))
 
 
 def exactly_the_members_in_another_directory_leave_the_child(
@@ -106,7 +108,7 @@ def exactly_the_members_in_another_directory_leave_the_child(
     """A member that has not voted stays. If no directory wins, all stay."""
     ballot = _ballot(on, cluster, result, OLD)
     staying = OLD.entry.before[cluster].members.keys() - ballot.outvoted
-    return same_slots("cluster", members_of(cluster), staying, lambda: f", {ballot.reason(cluster)}")
+    return same_slots("cluster", members_of(cluster), staying, lambda: f", {ballot.reason(on, cluster)}")
 
 
 def an_agreed_parent_has_a_slot_for_each_remaining_member(
@@ -116,7 +118,7 @@ def an_agreed_parent_has_a_slot_for_each_remaining_member(
     ballot = _ballot(on, cluster, result, OLD)
     attached = {slot for slot, chain in OLD.entry.before[cluster].members.items() if chain.parent is not None}
     return not ballot.is_agreed or same_slots(
-        "result", members_of(result), attached - ballot.outvoted, lambda: f", {ballot.reason(cluster)}"
+        "result", members_of(result), attached - ballot.outvoted, lambda: f", {ballot.reason(on, cluster)}"
     )
 
 
@@ -131,7 +133,7 @@ def an_agreed_parent_is_resolved(on: RunnerView, cluster: ClusterView, result: C
 def the_parent_follows_the_focus_of_the_child(
     on: RunnerView, cluster: ClusterView, result: ClusterView, OLD: Old
 ) -> Holds:
-    """It has its focus in the same slot, if that member is as good as any. All sound super-roots are equally good."""
+    """It has its focus in the same slot, if that member is as good as any."""
     foci = _ballot(on, cluster, result, OLD).foci
     return has_a_permitted_focus(on, "result", result, foci, "the child's focus at the call")
 

@@ -13,12 +13,26 @@ from hammer2_spec.original.breach import set_text
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, members_of
 from hammer2_spec.original.effects.entry import Call, Old
 from hammer2_spec.original.effects.lock_order import covers, key_after
-from hammer2_spec.original.quorum_rules import DECIDING_ALONE, is_majority, type_in
+from hammer2_spec.original.quorum_rules import DECIDING_ALONE, is_majority, masters_of, type_in
+from hammer2_spec.vocabulary import PfsType
 
 
-def element_of(chain: ChainView | None) -> Hashable:
-    """Return the fields of an element that must be equal on all nodes."""
-    return None if chain is None else (chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes)
+class Element(NamedTuple):
+    """The fields of an element that must be equal on all nodes."""
+
+    type: int
+    key: int
+    keybits: int
+    bytes: int
+
+    def __str__(self) -> str:
+        """Describe it as an answer."""
+        return f"type {self.type}, key {self.key:#x}/{self.keybits}, {self.bytes} bytes"
+
+
+def element_of(chain: ChainView | None) -> Element | None:
+    """Return a node's answer to a search."""
+    return None if chain is None else Element(chain.bref.type, chain.bref.key, chain.bref.keybits, chain.bytes)
 
 
 def winning_slots(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> list[int]:
@@ -31,12 +45,20 @@ def winning_slots(on: RunnerView, cluster: ClusterView, focus: int | None, votes
     return []
 
 
-def votes_text(cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> str:
-    """Say which slots agree, and how the answer is chosen."""
-    groups = {set_text(slot for slot in votes if votes[slot] == vote) for vote in votes.values()}
-    decides_alone = focus is not None and type_in(cluster, focus) in DECIDING_ALONE
-    rule = f"the focus in slot {focus} decides alone" if decides_alone else "a majority of all masters decides"
-    return f"the voters with equal answers are {' and '.join(sorted(groups)) or '{}'}, and {rule}"
+def votes_text(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> str:
+    """Say what each slot has answered, and which answer wins."""
+    answers = [
+        f"{set_text(slot for slot in votes if votes[slot] == answer)} answer ({answer or 'nothing'})"
+        for answer in dict.fromkeys(votes.values())
+    ]
+    if focus is not None and type_in(cluster, focus) in DECIDING_ALONE:
+        rule = f"the focus in slot {focus} decides alone"
+    else:
+        masters = set_text(slot for slot in votes if type_in(cluster, slot) == PfsType.MASTER)
+        rule = f"only the masters {masters} count, and an answer needs more than half of {masters_of(on, cluster) or 0}"
+    winners = winning_slots(on, cluster, focus, votes)
+    outcome = f"so {set_text(winners)} win" if winners else "so none of these answers wins"
+    return f"the slots {' and '.join(answers) or 'give no answer'}; {rule}, {outcome}"
 
 
 def focus_slot(cluster: ClusterView) -> int | None:
@@ -83,9 +105,9 @@ def agreeing_slots(on: RunnerView, cparent: ClusterView, searches: Mapping[int, 
     return winning_slots(on, cparent, focus_slot(cparent), votes_of(searches))
 
 
-def answers_text(cparent: ClusterView, old: Old) -> str:
+def answers_text(on: RunnerView, cparent: ClusterView, old: Old) -> str:
     """Give the reason for the winners of a search."""
-    return votes_text(cparent, focus_slot(cparent), votes_of(searches_of(cparent, old)))
+    return votes_text(on, cparent, focus_slot(cparent), votes_of(searches_of(cparent, old)))
 
 
 # ---- the nodes to ask

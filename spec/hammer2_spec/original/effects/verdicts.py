@@ -7,11 +7,11 @@ from collections.abc import Collection
 from typing import Final
 
 from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, error_text, flags_text, set_text, slot_text
-from hammer2_spec.original.cluster_rules import ClusterView, RunnerView
+from hammer2_spec.original.cluster_rules import ClusterView, RunnerView, members_of
 from hammer2_spec.original.decision.configuration import FOREIGN
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import focus_slot_of, permitted_foci, specified_verdict, trusted_slots
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, ClusterFlag, Error
+from hammer2_spec.original.quorum_rules import focus_slot_of, permitted_foci, specified_verdict, trusted_slots, type_in
+from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
 
 ACCESS: Final = int(CLUSTER_RDOK | CLUSTER_WROK)
 SYNCED: Final = int(ClusterFlag.MSYNCED | ClusterFlag.SSYNCED)
@@ -25,7 +25,8 @@ def focus_text(cluster: ClusterView) -> str:
 
 def by_a_vote(on: RunnerView, cluster: ClusterView) -> str:
     """Give the reason for a verdict."""
-    return f"because a vote on its members now trusts the slots {set_text(trusted_slots(on, cluster))}"
+    trusted, members = set_text(trusted_slots(on, cluster)), set_text(members_of(cluster))
+    return f"because a vote on its members {members} now trusts {trusted}"
 
 
 def is_refused(name: str, cluster: ClusterView, why: str, stage: Stage = Stage.DECISION) -> Holds:
@@ -76,6 +77,8 @@ def has_a_permitted_focus(
     why = whose if set(permitted) <= set(follows) else by_a_vote(on, cluster)
     if why == whose and len(set(permitted)) > 1:
         why += ", or one that a vote during the call may choose"
+    if any(slot is not None and slot in follows and type_in(cluster, slot) == PfsType.SUPROOT for slot in permitted):
+        why += "; a sound super-root is as good as any other, whatever their tids are"
     return Breach(Stage.VERDICT, f"{name}.focus", focus_text(cluster), f"{slot_text(*permitted)}, {why}")
 
 

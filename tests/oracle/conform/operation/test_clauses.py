@@ -95,7 +95,7 @@ def test_a_report_has_the_value_found_the_value_allowed_and_the_answer_of_the_re
         failure = next(filter(attrgetter("clause"), (judge_by_contracts(case, port, REPAIRED_3) for case in unmarked)))
     child = failure.case.question.world.clusters[failure.case.question.args["cluster"]]
     allowed, clause = f"slot {child.slots.index(child.focus)}", failure.clause
-    assert (clause.subject, clause.allowed.partition(",")[0]) == ("result.focus", allowed)
+    assert (clause.subject, re.split("[,;]", clause.allowed)[0]) == ("result.focus", allowed)
     assert failure.in_the_reference == [f"result.focus: {allowed} (the port: {clause.found})"]
     assert all(part in "\n".join(drawn_operation(failure)) for part in (failure.got, *failure.in_the_reference))
 
