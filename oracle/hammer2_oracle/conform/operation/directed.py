@@ -23,6 +23,7 @@ from hammer2_oracle.conform.operation.generation import (
     SOFT_SLAVE,
     SUPER_ROOTS,
     THREE_MASTERS,
+    VOTING,
     WITH_DAMAGE,
     WITH_SOFT_MEMBERS,
     Setting,
@@ -69,6 +70,9 @@ SETTINGS: Final = (
     *(Setting("load_async", world, arguments=_rare_calls.load_without_a_focus) for world in _AT_TWO_TIDS),
     Setting("load_async", WORLDS["three masters of which none agree"], arguments=_rare_calls.load_after_a_search),
 )
+_AT_A_WIDE_DISTANCE: Final = World((NodeSpec(tid=5 + 2**32), *THREE_MASTERS.specs, NodeSpec(element_tid=5 + 2**63)), 5)
+"""A port that cuts its tids to 32 bits, or drops their sign, takes these nodes for equal."""
+TRIES_OF_THE_WIDE_TIDS: Final = 4
 
 
 def rare_setting(operation: str, number: int) -> tuple[Setting | None, Random]:
@@ -102,3 +106,5 @@ def directed_cases(semantics: Semantics, operations: Collection[str] = CALLS) ->
         if operation in operations:
             for number in sorted({number for numbers in by_clause.values() for number in numbers}):
                 yield from candidate(operation, number, semantics)
+            for number in range(TRIES_OF_THE_WIDE_TIDS if operation in VOTING else 0):
+                yield from if_defined(Setting(operation, _AT_A_WIDE_DISTANCE), semantics, Random(number))  # noqa: S311 - not a secret

@@ -104,7 +104,7 @@ RIVALS: Final = World(
     (SOFT_MASTER, SOFT_MASTER, replace(SOFT_MASTER, tid=6), replace(SOFT_MASTER, root_error=Error.IO)), 1
 )
 ONE_IN_A_BLOCK_TABLE: Final = World((NodeSpec(), NodeSpec(), NodeSpec(indirect=True)), 3)
-_VOTING: Final = (
+VOTING: Final = (
     *("lock", "lookup_init", "lookup", "next", "parent"),
     *("modify", "modify_ip", "modsync", "resize", "create", "rename", "delete", "snapshot"),
 )
@@ -112,7 +112,7 @@ BESIDE_A_SLAVE: Final = (
     *RARE_SETTINGS,
     *RARE_IN_VERSION_3,
     Setting("create", THREE_MASTERS, during=Faults(0.7, ("no space",)), arguments=_rare_calls.attach_after_a_resync),
-    *(Setting(name, RIVALS, Faults(0.15), Faults(0.2), SOME_MARKS) for name in (*_VOTING, "load_async")),
+    *(Setting(name, RIVALS, Faults(0.15), Faults(0.2), SOME_MARKS) for name in (*VOTING, "load_async")),
     *(
         Setting(name, ONE_IN_A_BLOCK_TABLE, arguments=partial(_rare_calls.on_block_tables, name))
         for name in ("lock", "lookup_init", "modify", "modify_ip", "modsync")

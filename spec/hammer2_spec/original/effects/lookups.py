@@ -144,15 +144,20 @@ def every_readable_member_is_asked(
 ) -> Holds:
     """This includes slaves and, under `repaired-3`, a node that lacks the present element of a scan (F49).
 
-    A search that fails may stop early, and a scan whose range is exhausted need not ask any node.
+    A search that fails may stop early. A scan need not ask any node if its range is exhausted: the first key behind
+    its element is above `key_end`, or the parent has embedded data and is its own element. A scan ignores `key_beg`.
     """
     if cparent.error or ends_without_a_search(cparent, cluster, key_end, OLD):
         return True
     asked = searches_of(cparent, OLD).keys()
     required = electorate_of(on, cparent, cluster, key_beg, key_end, OLD).required
-    return required <= asked or Breach(
-        Stage.CALLS, "the set of asked slots", set_text(asked), f"at least {set_text(required)}, the readable ones"
-    )
+    if required <= asked:
+        return True
+    allowed = f"at least {set_text(required)}, the readable ones"
+    if cluster is not None and not asked:
+        following_key = min(map(key_after, OLD.entry.before[cluster].members.values()))
+        allowed += f", because the keys from {following_key} to {key_end} inclusive are left"
+    return Breach(Stage.CALLS, "the set of asked slots", set_text(asked), allowed)
 
 
 def a_search_leaves_an_unreadable_block(

@@ -17,7 +17,10 @@ from hammer2_spec.vocabulary import BrefFlag, Resolve
 
 
 def no_child_is_held_while_the_first_parent_is_locked(cluster: ClusterView, OLD: Old) -> Holds:
-    """All members that have a parent are unlocked first, on all nodes together. Otherwise two clients can deadlock."""
+    """All members that have a parent are unlocked first, on all nodes together. Otherwise two clients can deadlock.
+
+    Then lock parent and child node by node. A child may be a block table, which counts as a copy of another's parent.
+    """
     held = {chain for chain in chains_of(cluster) if chain.parent is not None}
     for chain, _, locks in OLD.entry.gains():
         if locks > 0:

@@ -39,8 +39,12 @@ def have_taken(members: Mapping[int, ChainView], name: str, arguments: Mapping[s
     """Require that each member has completed a call of the chain layer with these arguments."""
     calls = old.entry.last_calls(name)
     for slot, chain in members.items():
-        if chain not in calls or calls[chain].has_failed:
+        if chain not in calls:
             return lacks_the_write(slot)
+        if calls[chain].has_failed:
+            damaged = [call.target for call in old.entry.calls("damaged parent") if call.target.hmp == chain.hmp]
+            how = f"has given its parent, {chain_text(damaged[0])}, an error" if damaged else "has failed"
+            return Breach(Stage.MEMBERS, f"slot {slot}", "still writable", f"removed or marked: chain_{name} {how}")
         for (argument, expected), found in zip(arguments.items(), calls[chain].arguments, strict=True):
             if found != expected:
                 return Breach(Stage.CALLS, f"`{argument}` of chain_{name} on {chain_text(chain)}", found, expected)

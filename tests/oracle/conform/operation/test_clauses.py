@@ -16,9 +16,10 @@ from hammer2_oracle.conform.operation.by_contracts.clauses import binds_a_port, 
 from hammer2_oracle.conform.operation.by_contracts.performance import Performance
 from hammer2_oracle.conform.operation.calls import CALLS
 from hammer2_oracle.conform.operation.directed import candidate, chosen_numbers, directed_cases
+from hammer2_oracle.conform.operation.generation import VOTING
 from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.output.operation_text import drawn_operation
-from hammer2_proofs.engines.mutation.injection import read_bugs
+from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_spec.original.breach import Holds
 from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
 from tests.support.paths import ROOT
@@ -121,3 +122,11 @@ def test_a_shrunk_case_has_the_answer_of_the_reference_to_its_own_faults(port):
     assert any(found.calls != shrunk.calls for found, shrunk in pairs)
     for _, shrunk in pairs:
         require_possible(shrunk, REPAIRED_3)
+
+
+# Before modsync and rename, another write has already marked the node with the other tid.
+@pytest.mark.parametrize("operation", [name for name in VOTING if name not in ("modsync", "rename")])
+def test_a_vote_on_32_bits_of_the_tids_fails_a_directed_case(operation, port):
+    with injected(Edit("vote:trusted", "tid_at(cluster, slot)", "tid_at(cluster, slot) % 2**32")):
+        results = {judge_by_contracts(case, port, REPAIRED_3).standing for case in directed(operation)}
+    assert results > {CaseResult.AGREES}
