@@ -48,7 +48,7 @@ def winning_slots(on: RunnerView, cluster: ClusterView, focus: int | None, votes
 def votes_text(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> str:
     """Say what each slot has answered, and which answer wins."""
     answers = [
-        f"{set_text(slot for slot in votes if votes[slot] == answer)} answer ({answer or 'nothing'})"
+        f"{set_text(slot for slot in votes if votes[slot] == answer)} answer ({'nothing' if answer is None else answer})"
         for answer in dict.fromkeys(votes.values())
     ]
     if focus is not None and type_in(cluster, focus) in DECIDING_ALONE:
