@@ -250,3 +250,18 @@ def test_a_read_only_lock_outlasts_a_write_of_forty_entries():
                 directory.create(b"entry %d" % number)
         assert reader.data == b""
     assert_healthy(cluster)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("entries", [2, 12])
+def test_the_next_writer_waits_for_a_master_that_is_late_with_the_write_of_another(entries):
+    cluster = ReferenceCluster(clients=3)
+    with cluster.lock_read_only(1):
+        with cluster.lock_directory(0) as directory:
+            for number in range(entries):
+                directory.create(b"entry %d" % number)
+        with cluster.lock(2) as file:
+            file.modify(b"new")
+        with pytest.raises(WouldBlockError):
+            cluster.lock(0)
+    assert_healthy(cluster)
