@@ -112,3 +112,24 @@ def test_a_failed_commit_that_no_node_can_copy_does_not_block_the_cluster(cluste
     for node in (0, 1, 2) * 2:
         cluster.resync(node)
     assert_healthy(cluster)
+
+
+@pytest.mark.parametrize(("masters", "slaves"), [(3, 0), (1, 1)])
+@pytest.mark.parametrize(("entries", "ballast"), [(8, [32768]), (0, [])], ids=["files", "many snapshots"])
+def test_a_full_node_catches_up_with_a_cluster_that_was_emptied(masters, slaves, entries, ballast):
+    with ReferenceCluster(masters, slaves=slaves) as cluster:
+        add_file(cluster, [65536] * 6 + ballast)
+        for number in range(entries):
+            add_entry(cluster, number)
+        fill(cluster, snapshot)
+        delete(cluster, BALLAST)
+        assert cluster.resync(1)
+        cluster.fail(1)
+        for label in cluster.snapshots(0):
+            delete(cluster, op.dirhash(label), super_root)
+        for number in range(entries):
+            delete(cluster, 200 + number)
+        cluster.reconnect(1)
+        assert cluster.resync(1)
+        assert (cluster.entries(1), cluster.snapshots(1)) == ({b"file": b""}, {})
+        assert_healthy(cluster)

@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
@@ -22,6 +23,7 @@ from hammer2_cluster.storage.tree.layout import MIN_RADIX, UNIT_BYTES
 from hammer2_cluster.storage.tree.modification import modify
 from hammer2_cluster.storage.tree.volume import Volume, entries_in, parent_of
 from hammer2_spec.vocabulary import (
+    CHAIN_FLUSH_MASK,
     EMBEDDED_BYTES,
     KEY_MAX,
     BrefFlag,
@@ -196,6 +198,36 @@ async def _prune_below(table: StoredChain, gaps: Collection[Gap]) -> None:
                 await _prune_below(child, gaps)
         finally:
             volume.unlock(child)
+
+
+async def remove_tables(root: StoredChain, path: Path, keys: Collection[int]) -> list[Entry]:
+    """Remove an inode's unchanged indirect blocks that lead only to some keys, and return their elements.
+
+    Removing those one by one would copy each table first. Raises ReadError, WriteError.
+    """
+    async with inode_at(root, path) as item:
+        removed = await _remove_tables_below(lookup.stored(item), keys)
+    if root.volume.failed:
+        raise root.volume.failed
+    return removed
+
+
+async def _remove_tables_below(table: StoredChain, keys: Collection[int]) -> list[Entry]:
+    if table.error or not table.has_table():
+        return []
+    volume = table.volume
+    removed: list[Entry] = []
+    for entry in [entry for entry in table.table() if entry.type == BrefType.INDIRECT]:
+        child = volume.child_of(table, entry)
+        async with volume.locked(child):
+            if not child.error and not any(chain.flags & CHAIN_FLUSH_MASK for chain in child.subtree()):
+                elements = await entries_below(partial(content_of, volume), entry.type, await content_of(volume, entry))
+                if all(element.key in keys for element in elements):
+                    await delete(table, child, Delete.PERMANENT)
+                    removed += elements
+                    continue
+            removed += await _remove_tables_below(child, keys)
+    return removed
 
 
 async def renew_tables(table: StoredChain, trusted_tid: int) -> None:

@@ -207,6 +207,8 @@ class SnapshotCopy:
         """Apply the changes to the target's super-root, in memory. Raises DeviceError."""
         volume = self._volume
         self._count_references()
+        if self.obsolete and self._content is Content.ANY_TREE:  # a full node cannot drop them before the copy
+            await tree_diff.remove_tables(deref(volume.super_root), (), self.obsolete)
         async with tree_diff.inode_at(deref(volume.super_root), ()) as item:
             for key in (*self.obsolete, *(root.key for root, _ in self._roots)):
                 await tree_diff.remove_at(item, key)

@@ -18,7 +18,7 @@ from hammer2_cluster.storage.files.changes import changes_since
 from hammer2_cluster.storage.files.replicas import Copies, leading, without_outvoted
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import FileId
-from hammer2_spec.vocabulary import KEY_MAX, BrefType
+from hammer2_spec.vocabulary import KEY_MAX, SET_COUNT, BrefType
 
 _SAMPLE_STEP: Final = 16
 
@@ -147,6 +147,8 @@ class TreeCopy:
     async def _copy_elements(
         self, path: Path, file: FileId | None, wanted: dict[int, Copies], present: dict[int, Found]
     ) -> None:
+        if not self._has_space and self._steps.chains.content is Content.ANY_TREE:
+            await self._steps.at_target(partial(self._do_without_tables, path, wanted, present))
         for key in present.keys() - wanted.keys():
             await self._steps.at_target(partial(tree_diff.remove, self._steps.root, path, key))
             self._progress.removed += 1
@@ -154,6 +156,17 @@ class TreeCopy:
             wanted = _sample_first(wanted)
         for key, copies in wanted.items():
             await self._update(path, file, copies, present.get(key))
+
+    async def _do_without_tables(self, path: Path, wanted: dict[int, Copies], present: dict[int, Found]) -> None:
+        """Remove the tables that the new version does not need. Runs at the target.
+
+        A full disk has space for one deletion, but its node may have missed any number of them.
+        """
+        root = self._steps.root
+        keys = present.keys() - (wanted.keys() if len(wanted) > SET_COUNT else ())  # the inode itself can hold a few
+        for entry in await tree_diff.remove_tables(root, path, keys):
+            if entry.key in wanted:
+                await tree_diff.link(root, path, entry)
 
     async def _elements_at(self, path: Path) -> dict[int, Found] | None:
         """Return the target's elements directly below an inode by key, or None if some are unreadable."""

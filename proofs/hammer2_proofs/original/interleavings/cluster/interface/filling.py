@@ -1,11 +1,12 @@
 """Each way of filling a disk meets each amount of free space.
 
 A run repeats one kind of commit until it is refused. The refusal must be NoSpaceError, and must change nothing. Files
-and snapshots must then be deletable, until a large write fits.
+and snapshots must then be deletable, until a large write fits. A node that has missed the deletions must catch up.
 """
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from itertools import count
 from random import Random
 from typing import Final
@@ -13,6 +14,8 @@ from typing import Final
 from hammer2_cluster.reference import Lock, NodeState, NoSpaceError, Phase, UnknownOutcomeError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.inspection import engine_of
+from hammer2_cluster.replication.disks.tree_diff import content_of, entries_below
+from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_proofs.original.interleavings.cluster.interface.clusters import ClusterInForm
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FILE,
@@ -159,6 +162,42 @@ def a_full_disk_is_no_dead_end(way: str, size: str, free_kib: int, form: Form) -
         _empty(cluster)
 
 
+def _delete_entry(cluster: ClusterInForm, key: int) -> None:
+    with cluster.lock_directory() as directory:
+        _delete(directory, directory.cluster, key)
+
+
+def a_full_node_follows_an_emptied_cluster(way: str, size: str, free_kib: int, slaves: int, form: Form) -> None:
+    """The last node gets one deletion, which may use up its reserve, and misses all others."""
+    last = form.masters + slaves - 1
+    with ClusterInForm(form, size, clients=1, slaves=slaves) as cluster:
+        _leave_free(cluster, free_kib)
+        with suppress(NoSpaceError):
+            for number in count():
+                cluster.resync(last)  # a slave has its own tables, so it may be full sooner
+                with cluster.lock_directory() as directory:
+                    WAYS[way](directory, number)
+        keys = [key for key in _keys_in_directory(cluster) if key != FILE]
+        _delete_entry(cluster, keys.pop(0))
+        cluster.resync(last)
+        cluster.fail(last)
+        for label in cluster.snapshots(0):
+            with cluster.lock_directory() as directory:
+                _delete(directory, super_root(directory), op.dirhash(label))
+        for key in reversed(keys):
+            _delete_entry(cluster, key)
+        cluster.reconnect(last)
+        expect(cluster.resync(last), True)
+        expect((cluster.entries(last), cluster.snapshots(last)), (cluster.entries(0), {}))
+        expect_health(cluster)
+
+
+def _keys_in_directory(cluster: ClusterInForm) -> list[int]:
+    root = engine_of(cluster).roots()[0]
+    read = partial(content_of, root.volume)
+    return [entry.key for entry in at_once(entries_below(read, root.bref.type, at_once(read(root.entry()))))]
+
+
 def a_version_that_too_few_can_copy_blocks_nothing(free_kib: int, form: Form) -> None:
     """One master alone stores a move out of a snapshot. That needs no space there, but a copy needs it again."""
     others = range(1, form.masters)
@@ -205,3 +244,8 @@ def fillings(seed: int, *, deep: bool) -> Iterator[Outcome]:
             yield Outcome(a_full_disk_is_no_dead_end, {**arguments, "form": form(1, 1, 2, 3)})
     for free_kib in amounts(_SMALL_AMOUNTS):
         yield Outcome(a_version_that_too_few_can_copy_blocks_nothing, {"free_kib": free_kib, "form": form(3, 3, 4, 5)})
+    for way in WAYS if deep else ("files", "files and snapshots", "snapshots"):
+        for free_kib in amounts(_SMALL_AMOUNTS):
+            arguments = {"way": way, "size": dice.choice(["small", "large"]), "free_kib": free_kib}
+            yield Outcome(a_full_node_follows_an_emptied_cluster, {**arguments, "slaves": 0, "form": form(3)})
+            yield Outcome(a_full_node_follows_an_emptied_cluster, {**arguments, "slaves": 1, "form": form(1)})
