@@ -18,6 +18,8 @@ OLD: Final = ".old"
 """The suffix of a replaced image until its successor is complete. It gets a "+" for each name that is taken."""
 RECORD: Final = ".owned"
 """The further suffix of its record."""
+_RECORD_FORM: Final = re.compile(rb"\d+ \d+ -?\d+ (/[^\0]*)?\n")
+_MAX_RECORD_BYTES: Final = 8192
 
 
 def with_suffix(path: Path, suffix: str) -> Path:
@@ -69,12 +71,21 @@ class OldImage:
         with tolerate(OSError):
             identity = _identity(self.path, self.path.readlink() if self.path.is_symlink() else None)
         try:
-            content = read_small_file(self._record, len(identity) + 1)
+            content = read_small_file(self._record, _MAX_RECORD_BYTES)
         except ordinary(FileNotFoundError):
             return Record.MISSING
         except ordinary(OSError, ShortageError):
             return Record.UNREADABLE
-        return Record.MATCHING if identity and content == identity else Record.DIFFERENT
+        if not _RECORD_FORM.fullmatch(content):
+            return Record.UNREADABLE
+        return Record.MATCHING if content == identity else Record.DIFFERENT
+
+    def _has_own_record(self) -> bool:
+        """A crash can leave a record empty. Any other content is a user's."""
+        with tolerate(OSError, ShortageError):
+            content = read_small_file(self._record, _MAX_RECORD_BYTES)
+            return not content or bool(_RECORD_FORM.fullmatch(content))
+        return False
 
     def create(self) -> None:
         """Give the present image this name too, and record that. Raises FileExistsError if it is taken, and OSError."""
@@ -103,7 +114,8 @@ class OldImage:
 
     def disown(self) -> None:
         """Leave the file to the user. Raises OSError."""
-        self._record.unlink(missing_ok=True)
+        if self._has_own_record():
+            self._record.unlink(missing_ok=True)
 
     def delete(self) -> None:
         """Remove the file, the link to it and the record. Raises OSError."""
@@ -114,7 +126,7 @@ class OldImage:
     def remove_remains(self) -> None:
         """Remove what a crash can leave: a second name of the present image, or a name or record without data."""
         with tolerate(OSError):
-            if not self._record.exists():
+            if not self._has_own_record():
                 return
             if not self.path.exists():
                 self.path.unlink(missing_ok=True)

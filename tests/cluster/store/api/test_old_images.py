@@ -267,7 +267,7 @@ def test_a_record_gets_the_owner_and_mode_of_its_image(store):
     assert (status.st_uid, status.st_gid, status.st_mode & 0o777) == (*owner, 0o660)
 
 
-@pytest.mark.parametrize("state", ["missing", "unreadable", "different"])
+@pytest.mark.parametrize("state", ["missing", "unreadable", "unreadable text", "different"])
 def test_the_warning_gives_the_state_of_the_record(store, state, monkeypatch, caplog):
     begin_to_replace(store)
     record = store / "1.img.old.owned"
@@ -275,10 +275,22 @@ def test_the_warning_gives_the_state_of_the_record(store, state, monkeypatch, ca
         record.unlink()
     elif state == "unreadable":
         refuse_to_open(monkeypatch, record, errno.EACCES)
+    elif state == "unreadable text":
+        record.write_text("notes\n")
     else:
         os.utime(store / "1.img.old", ns=(0, 1))
     resync(store)
-    assert f"is {state}" in caplog.text
+    assert f"is {state.split()[0]}" in caplog.text
+
+
+@pytest.mark.parametrize("text", ["", "1 2 3 \n", "notes", "1 2 3 go\n"])
+@pytest.mark.parametrize("names", [["1.img.old.owned"], ["1.img.old", "1.img.old.owned"]])
+def test_a_file_with_the_name_of_a_record_stays_unless_a_crash_can_have_left_it(store, text, names):
+    for name in names:
+        (store / name).touch()
+    (store / "1.img.old.owned").write_text(text)
+    replace(store)
+    assert extras(store) == ([] if text in ("", "1 2 3 \n") else names)
 
 
 @pytest.mark.parametrize("change", ["overwritten", "exchanged", "archived", "torn record", "FIFO", "earlier release"])
@@ -302,7 +314,7 @@ def test_an_old_image_that_no_longer_fits_a_record_stays(store, change, caplog):
     assert (old.exists(), str(old) in caplog.text) == (True, True)
     old.unlink()
     resync(store)
-    assert not extras(store)
+    assert extras(store) == ([record.name] if change == "torn record" else [])  # it could be a user's file
 
 
 def test_an_old_image_that_is_linked_back_into_service_stays(store):
