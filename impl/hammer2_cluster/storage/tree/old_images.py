@@ -75,7 +75,7 @@ class OldImage:
         except ordinary(FileNotFoundError):
             return Record.MISSING
         except ordinary(OSError, ShortageError):
-            return Record.UNREADABLE
+            content = b""
         if not _RECORD_FORM.fullmatch(content):
             return Record.UNREADABLE
         return Record.MATCHING if content == identity else Record.DIFFERENT
