@@ -180,8 +180,10 @@ def climb_from_a_file_that_a_late_node_locks_twice(cluster):
         with cluster.lock(1, shared=True) as reader:
             reader.call(op.lookup_init, reader.cluster, 0)
             reader.call(op.parent, reader.cluster)
-        writer = cluster.lock(2, queue=True)
-    writer.unlock()
+        directory = cluster.lock_directory(2, shared=True)  # a writer would stay in line
+        above = directory.call(op.lookup_init, directory.cluster, 0)
+        directory.call(op.lookup, above, 0, op.dirhash(b"file"), op.dirhash(b"file"), 0)
+    directory.unlock()
 
 
 def make_two_shared_locks_exclusive(cluster):

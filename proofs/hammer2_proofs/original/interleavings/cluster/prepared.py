@@ -119,6 +119,7 @@ _MANY_ENTRIES: Final = _client("lock_directory") + _client("create", entries=9) 
 """The file is then below an indirect block, so a client that waits for it no longer holds the root."""
 BESIDE_A_LATE_MASTER: Final = (
     Prepared("a delayed commit in a large tree", _MANY_ENTRIES + _DELAYED_WRITE + _client("unlock"), _WITH_READERS),
+    Prepared("a delayed rollback in a large tree", _MANY_ENTRIES + _DELAYED_WRITE + _client("rollback"), _WITH_READERS),
     Prepared("a write that a reader delays", _DELAYED_WRITE, _WITH_READERS),
     Prepared("a commit that a reader delays", _DELAYED_WRITE + _client("unlock"), _WITH_READERS),
     Prepared("a rollback that a reader delays", _DELAYED_WRITE + _client("rollback"), _WITH_READERS),
