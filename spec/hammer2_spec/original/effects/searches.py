@@ -47,10 +47,8 @@ def winning_slots(on: RunnerView, cluster: ClusterView, focus: int | None, votes
 
 def votes_text(on: RunnerView, cluster: ClusterView, focus: int | None, votes: Mapping[int, Hashable]) -> str:
     """Say what each slot has answered, and which answer wins."""
-    answers = [
-        f"{set_text(slot for slot in votes if votes[slot] == answer)} answer ({'nothing' if answer is None else answer})"
-        for answer in dict.fromkeys(votes.values())
-    ]
+    voters = {answer: set_text(slot for slot in votes if votes[slot] == answer) for answer in votes.values()}
+    answers = [f"{slots} answer ({'nothing' if answer is None else answer})" for answer, slots in voters.items()]
     if focus is not None and type_in(cluster, focus) in DECIDING_ALONE:
         rule = f"the focus in slot {focus} decides alone"
     else:
