@@ -70,7 +70,7 @@ def test_an_absence_shows_a_bug(bug):
         "a resync keeps a lost snapshot": ("crashes with a snapshot that no other has", "a write", "is copied to"),
         "a copied snapshot does not count its blocks": (
             "crashes",
-            "an indirect block and its snapshot",
+            "an indirect block that only a snapshot keeps",
             "is copied to",
         ),
         "a resync removes only two entries": ("crashes", "deletions", "is copied to"),

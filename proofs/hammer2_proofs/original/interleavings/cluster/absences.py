@@ -116,13 +116,16 @@ def events(shape: Shape) -> dict[str, Steps]:
     """Return the things that can happen while the node is absent."""
     other = shape.others[0]
     indirect_block = _LOCK_DIRECTORY + _client("create", entries=9) + _UNLOCK
+    deletions = _LOCK_DIRECTORY + _client("delete", entries=9) + _UNLOCK
     return {
         "nothing": (),
         "a commit without a change": _LOCK + _UNLOCK,
         **{name: change + _UNLOCK for name, change in _CHANGES.items()},
         "several writes": _LOCK + _client("modify", size=300) + _client("touch") + _MODIFY + _UNLOCK + _WRITE,
         "an indirect block and its snapshot": indirect_block + _CHANGES["a snapshot"] + _UNLOCK,
-        "deletions": _LOCK_DIRECTORY + _client("delete", entries=9) + _UNLOCK,
+        # The live tree has no table to share, so the copy must write those of the snapshot.
+        "an indirect block that only a snapshot keeps": indirect_block + _CHANGES["a snapshot"] + _UNLOCK + deletions,
+        "deletions": deletions,
         "a move by rename": _LOCK_DIRECTORY + _client("move", by="rename") + _UNLOCK,
         "a move by create": _LOCK_DIRECTORY + _client("move", by="create") + _UNLOCK,
         "a rollback": _LOCK + _MODIFY + _client("rollback"),
