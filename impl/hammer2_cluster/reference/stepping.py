@@ -306,9 +306,9 @@ class SteppedEngine(Engine[Inline]):
         return any(self._excludes(root, client, shared=False) for root in self.roots().values())
 
     def _would_a_session_wait(self, client: int) -> bool:
-        """A session leaves a late node behind, whoever's steps wait there.
+        """A session leaves a late node behind if the steps of any client wait there.
 
-        Their client need not hold the root: a lookup releases it on its way into an indirect block.
+        That client need not hold the root: a lookup releases it on its way into an indirect block.
         """
         late = (node.number for node in self.runner.nodes if node.waiting_clients())
         return self._is_a_root_held(client) or any(map(self.is_in_sync, late))

@@ -199,7 +199,7 @@ def foci_among(
 
 # ---- reading a cluster
 
-_ACCESS: Final = int(CLUSTER_RDOK | CLUSTER_WROK)
+ACCESS: Final = int(CLUSTER_RDOK | CLUSTER_WROK)
 _INDIRECT: Final = int(BrefType.INDIRECT)
 
 _Members = tuple[tuple[int, int, int] | None, ...]
@@ -209,7 +209,7 @@ _Property = Callable[[Configuration, Verdict], bool]
 
 def _satisfies(on: RunnerView, cluster: ClusterView, *required: _Property) -> bool:
     """Apply properties to a cluster's members, and to its present focus, error and access flags."""
-    verdict = focus_slot_of(cluster), cluster.error, cluster.flags & _ACCESS
+    verdict = focus_slot_of(cluster), cluster.error, cluster.flags & ACCESS
     return _all_hold(required, _members_of(on, cluster), masters_of(on, cluster), verdict)
 
 

@@ -108,10 +108,11 @@ def _control_blocks(old: Old, *calls: str) -> list[ControlBlock]:
 
 
 def _is_a_source(block: ControlBlock, cluster: ClusterView, old: Old) -> Holds:
-    slots = _slots_of(_all_sources(old), cluster, old)
-    if block.chain in _all_sources(old):
-        return equal(Stage.RESULT, "iocb.lbase", block.lbase, _slots_of([block.chain], cluster, old)[0])
-    found = " in ".join([chain_text(block.chain), *map(slot_text, _slots_of([block.chain], cluster, old))])
+    valid, own_slots = _all_sources(old), _slots_of([block.chain], cluster, old)
+    if block.chain in valid:
+        return equal(Stage.RESULT, "iocb.lbase", block.lbase, own_slots[0])
+    slots = _slots_of(valid, cluster, old)
+    found = " in ".join([chain_text(block.chain), *map(slot_text, own_slots)])
     allowed = f"the member in {slot_text(*slots)}" if slots else "NULL, with an error, because there is no source"
     return Breach(Stage.CALLS, "iocb.chain", found, allowed)
 

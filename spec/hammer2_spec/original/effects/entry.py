@@ -107,6 +107,11 @@ class Entry:
         """Return the last call of this name for each target. For a member that is not late, it is the operation's."""
         return {call.target: call for call in self._calls[self._first_call :] if call.name == name}
 
+    def last_calls_by_slot(self, name: str, cparent: ClusterView) -> dict[int, Call]:
+        """Return the last search or creation in each slot of a parent."""
+        calls = self.last_calls(name)
+        return {slot: calls[item] for slot, item in enumerate(cparent.array) if item in calls}
+
     def errors(self) -> set[int]:
         """Return the errors of the calls."""
         return {call.error for call in self._calls[self._first_call :]}

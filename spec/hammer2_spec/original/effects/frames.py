@@ -26,7 +26,6 @@ from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.effects.lock_order import waits
 from hammer2_spec.original.effects.marks import failed_chains
 from hammer2_spec.original.effects.verdicts import (
-    ACCESS,
     focus_text,
     has_a_permitted_focus,
     has_the_flags_of_a_vote,
@@ -155,7 +154,7 @@ def every_cluster_is_well_formed(call: Observed) -> Holds:
         if not rules.the_focus_is_none_or_a_member(cluster):
             return Breach(Stage.RESULT, f"the focus of {name}", focus_text(cluster), "NULL or a member")
         if not rules.access_needs_a_focus(cluster):
-            found = flags_text(cluster.flags & ACCESS)
+            found = flags_text(cluster.flags & quorum_rules.ACCESS)
             return Breach(Stage.RESULT, f"the access of {name}", found, "0, because it has no focus")
     return True
 
@@ -354,7 +353,7 @@ def _was_unlocked(call: Observed, cluster: ClusterView) -> bool:
 
 def _has_a_true_verdict(call: Observed, cluster: ClusterView) -> Holds:
     name = call.name_of(cluster)
-    if not cluster.flags & ACCESS:
+    if not cluster.flags & quorum_rules.ACCESS:
         is_refused = cluster.error != 0 or not rules.is_locked(cluster)
         return is_refused or Breach(Stage.RESULT, f"{name}.error", 0, "an error, because it is locked without access")
     has_the_flags = has_the_flags_of_a_vote(call.on, name, cluster)

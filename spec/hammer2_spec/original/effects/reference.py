@@ -4,7 +4,7 @@ Some fix a choice of the reference that the clauses leave open. The others follo
 also hold with late nodes or fewer repairs. So the store and the reference cluster check those at run time.
 """
 
-from typing import Any, Final, cast
+from typing import Any, Final, Protocol, cast
 
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original import quorum_rules
@@ -19,6 +19,12 @@ from hammer2_spec.vocabulary import CHAIN_DAMAGED, CLUSTER_ZFLAGS, ChainFlag, Cl
 _OTHER_FLAGS: Final = ~int(CLUSTER_ZFLAGS | ClusterFlag.LOCKED)
 
 Result = ClusterView | Found | topology.Created | None
+
+
+class LoadingView(ClusterView, Protocol):
+    """A cluster with the control block of a read."""
+
+    iocb: Any
 
 
 def _returned(result: Result) -> ClusterView | None:
@@ -75,7 +81,7 @@ def a_member_without_data_gets_an_error(OLD: Old) -> bool:
     return all(chain.error == Error.IO for chain in OLD.unloaded.values())
 
 
-def a_load_uses_every_valid_copy(cluster: Any, OLD: Old) -> bool:  # noqa: ANN401 - a cluster with its control block
+def a_load_uses_every_valid_copy(cluster: LoadingView, OLD: Old) -> bool:
     """It does not vote, and reads despite an error of the cluster. A read that ends after the call is not covered."""
     sources: data.Sources = OLD.sources[0]
     delivered, read = ([call.target for call in OLD.entry.calls(name)] for name in ("callback", "io_getblk"))
@@ -257,6 +263,6 @@ def the_result_is_modified(result: ChainView) -> bool:
     return result.flags & ChainFlag.MODIFIED != 0
 
 
-def the_cluster_has_a_control_block(cluster: Any) -> bool:  # noqa: ANN401 - a cluster with its control block
+def the_cluster_has_a_control_block(cluster: LoadingView) -> bool:
     """The callback may change it, so the clauses read the copies in the log."""
     return cluster.iocb is not None

@@ -89,8 +89,7 @@ def failed_slots(cparent: ClusterView) -> set[int]:
 
 def searches_of(cparent: ClusterView, old: Old) -> dict[int, Call]:
     """Return the search of each node by slot."""
-    calls = old.entry.last_calls("search")
-    return {slot: calls[item] for slot, item in enumerate(cparent.array) if item in calls}
+    return old.entry.last_calls_by_slot("search", cparent)
 
 
 def votes_of(searches: Mapping[int, Call]) -> dict[int, Hashable]:

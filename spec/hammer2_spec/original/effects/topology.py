@@ -39,8 +39,7 @@ def element_in(result: Created) -> ClusterView | None:
 
 def creations(cparent: ClusterView, old: Old) -> dict[int, Call]:
     """Return the creation on each node by slot."""
-    calls = old.entry.last_calls("create")
-    return {slot: calls[item] for slot, item in enumerate(cparent.array) if item in calls}
+    return old.entry.last_calls_by_slot("create", cparent)
 
 
 def _are_attached(members: Mapping[int, ChainView], cparent: ClusterView, keys: set[Key]) -> Holds:

@@ -10,10 +10,16 @@ from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, error
 from hammer2_spec.original.cluster_rules import ClusterView, RunnerView, members_of
 from hammer2_spec.original.decision.configuration import FOREIGN
 from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import focus_slot_of, permitted_foci, specified_verdict, trusted_slots, type_in
-from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
+from hammer2_spec.original.quorum_rules import (
+    ACCESS,
+    focus_slot_of,
+    permitted_foci,
+    specified_verdict,
+    trusted_slots,
+    type_in,
+)
+from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
 
-ACCESS: Final = int(CLUSTER_RDOK | CLUSTER_WROK)
 SYNCED: Final = int(ClusterFlag.MSYNCED | ClusterFlag.SSYNCED)
 
 

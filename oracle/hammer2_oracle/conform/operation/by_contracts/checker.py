@@ -83,8 +83,8 @@ def _performed(
         judgement = _failed(judgement, below.broken)
         if below.broken.clause is ENDS:
             judgement = judgement._replace(made=below.answered[:SHOWN_OF_A_LOOP])
-    elif isinstance(reply, Done) and (errors := performance.broken_clauses(reply)):
-        judgement = _with_its_ending(_failed(judgement, errors[0]), performance, reply)
+    elif isinstance(reply, Done) and (error := performance.first_broken(reply)):
+        judgement = _with_its_ending(_failed(judgement, error), performance, reply)
     flushed = [call.arguments[0] for call in below.log.calls if call.name == "flush"]
     ids = {data[field] for data in flushed for field in (PFS_CLID, PFS_FSID)}
     return judgement, ids - {bytes([byte + 1]) * UUID_BYTES for byte in range(below.model.uuids)}

@@ -34,7 +34,7 @@ from hammer2_oracle.operations.changes import look
 from hammer2_oracle.operations.recorded import number as number_of
 from hammer2_proofs.original.operations.chain_model import Misuse
 from hammer2_proofs.original.operations.judge import parameters
-from hammer2_spec.original.breach import Breach, Holds, Stage
+from hammer2_spec.original.breach import Breach, Holds
 from hammer2_spec.original.cluster_rules import ChainView
 from hammer2_spec.original.effects import conservation, data, frames, writing
 from hammer2_spec.original.effects.entry import Entry, Old
@@ -108,21 +108,23 @@ class Performance:
         recorded = next(performances(recording.trace("")), self.case)
         return ModelledCase.of(recorded._replace(question=self._question), self.case.layer)
 
-    def broken_clauses(self, done: Done) -> list[Broken]:
-        """Return the clauses that a reply breaks. Those of the earliest stage come first, as the likely cause."""
+    def first_broken(self, done: Done) -> Broken | None:
+        """Return the clause of the earliest stage that a reply breaks, which is the likely cause of any others."""
         if done.outcome != OK:
-            return [broken(ENDS_NORMALLY, "the outcome", done.outcome, OK)]
+            return broken(ENDS_NORMALLY, "the outcome", done.outcome, OK)
         try:
             self.observed = self._lay_over_the_model(done.state)
             self.result = self._result(done.result)
         except Broken as error:
-            return [error]
+            return error
         answers = [(rule, _answer_of(rule, arguments)) for rule, arguments in self._rules(self.observed)]
-        failed = [(rule, answer) for rule, answer in answers if not answer]
-        breaches = [Broken(clause_of(rule), answer) for rule, answer in failed if isinstance(answer, Breach)]
-        malformed = Breach(Stage.RESULT, "the reply", "of a shape that this clause cannot read", "as the clause says")
-        in_order = sorted(breaches, key=lambda each: each.breach.stage)
-        return in_order or [Broken(clause_of(rule), malformed) for rule, _ in failed]
+        if breaches := [Broken(clause_of(rule), answer) for rule, answer in answers if isinstance(answer, Breach)]:
+            return min(breaches, key=lambda each: each.breach.stage)
+        for rule, answer in answers:
+            if not answer:
+                found = "of a shape that this clause cannot read"
+                return broken(clause_of(rule), "the reply", found, "as the clause says")
+        return None
 
     def _rules(self, observed: frames.Observed) -> Iterator[tuple[Rule, Iterable[object]]]:
         """Yield the clauses with their arguments, as ``clauses_of`` lists them."""

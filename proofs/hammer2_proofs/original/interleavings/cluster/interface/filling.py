@@ -54,6 +54,17 @@ def _delete(directory: Lock, above: op.Cluster, key: int) -> None:
     expect(directory.call(op.delete, *find(directory, above, key), op.Delete.PERMANENT), 0)
 
 
+def _delete_entry(cluster: ClusterInForm, key: int) -> None:
+    with cluster.lock_directory() as directory:
+        _delete(directory, directory.cluster, key)
+
+
+def _delete_snapshots(cluster: ClusterInForm) -> None:
+    for label in cluster.snapshots(0):
+        with cluster.lock_directory() as directory:
+            _delete(directory, super_root(directory), op.dirhash(label))
+
+
 def _innermost(directory: Lock) -> op.Cluster:
     above = directory.cluster
     while (below := find(directory, above, _FIRST_KEY)[1]) is not None:
@@ -129,11 +140,8 @@ def _empty(cluster: ClusterInForm) -> None:
             with cluster.lock_directory() as directory:
                 directory.delete(name)
     cluster.lock_directory().unlock()
-    for label in cluster.snapshots(0):
-        with cluster.lock_directory() as directory:
-            _delete(directory, super_root(directory), op.dirhash(label))
-    with cluster.lock_directory() as directory:
-        _delete(directory, directory.cluster, _BALLAST)
+    _delete_snapshots(cluster)
+    _delete_entry(cluster, _BALLAST)
     with cluster.lock_directory() as directory:
         for offset in _HALF_A_DISK:
             make_block(directory, directory.cluster, _BALLAST + offset, size=LARGEST_BLOCK)
@@ -162,11 +170,6 @@ def a_full_disk_is_no_dead_end(way: str, size: str, free_kib: int, form: Form) -
         _empty(cluster)
 
 
-def _delete_entry(cluster: ClusterInForm, key: int) -> None:
-    with cluster.lock_directory() as directory:
-        _delete(directory, directory.cluster, key)
-
-
 def a_full_node_follows_an_emptied_cluster(way: str, size: str, free_kib: int, slaves: int, form: Form) -> None:
     """The last node gets one deletion, which may use up its reserve, and misses all others."""
     last = form.masters + slaves - 1
@@ -181,9 +184,7 @@ def a_full_node_follows_an_emptied_cluster(way: str, size: str, free_kib: int, s
         _delete_entry(cluster, keys.pop(0))
         cluster.resync(last)
         cluster.fail(last)
-        for label in cluster.snapshots(0):
-            with cluster.lock_directory() as directory:
-                _delete(directory, super_root(directory), op.dirhash(label))
+        _delete_snapshots(cluster)
         for key in reversed(keys):
             _delete_entry(cluster, key)
         cluster.reconnect(last)
