@@ -339,12 +339,14 @@ def a_write_removes_no_sound_member_that_it_does_not_concern(call: Observed) -> 
 
 def an_unlock_leaves_no_verdict(call: Observed) -> Holds:
     """A cluster that loses LOCKED and still has members has no focus, no access, and neither MSYNCED nor SSYNCED."""
-    for cluster in call.arguments:
-        if _was_unlocked(call, cluster):
-            name, flags = call.name_of(cluster), cluster.flags & CLUSTER_ZFLAGS
-            has_no_focus = equal(Stage.VERDICT, f"{name}.focus", cluster.focus, None, chain_text)
-            return has_no_focus and equal(Stage.VERDICT, f"the verdict in {name}.flags", flags, 0, flags_text)
-    return True
+    unlocked = [cluster for cluster in call.arguments if _was_unlocked(call, cluster)]
+    return all_hold(_has_no_verdict(call.name_of(cluster), cluster) for cluster in unlocked)
+
+
+def _has_no_verdict(name: str, cluster: ClusterView) -> Holds:
+    flags = cluster.flags & CLUSTER_ZFLAGS
+    has_no_focus = equal(Stage.VERDICT, f"{name}.focus", cluster.focus, None, chain_text)
+    return has_no_focus and equal(Stage.VERDICT, f"the verdict in {name}.flags", flags, 0, flags_text)
 
 
 def _was_unlocked(call: Observed, cluster: ClusterView) -> bool:

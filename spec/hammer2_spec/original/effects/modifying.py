@@ -34,9 +34,11 @@ def each_writable_member_has_the_new_size(
     return result != 0 or have_taken(writable_members(on, cluster), "resize", arguments, OLD)
 
 
-def each_writable_member_is_modified(on: RunnerView, cluster: ClusterView, flags: int, OLD: Old) -> Holds:
+def each_writable_member_is_modified(
+    on: RunnerView, cluster: ClusterView, flags: int, result: object, OLD: Old
+) -> Holds:
     """On success, each member that is still writable was modified with the caller's flags."""
-    if not cluster.flags & granted_access(OLD):
+    if result != 0 and not cluster.flags & granted_access(OLD):  # modify_ip returns no error
         return True
     return have_taken(writable_members(on, cluster), "modify", {"flags": flags}, OLD)
 
