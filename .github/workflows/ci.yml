@@ -13,7 +13,7 @@ jobs:
       matrix:
         python: ["3.11", "3.15"]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: make lint
   tests:
     runs-on: ubuntu-latest
@@ -26,7 +26,7 @@ jobs:
     env:
       REQUIRE_TOOLS: "1" # a test that lacks its tool fails, instead of being skipped
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: apt-get update
       - run: apt-get install --yes --no-install-recommends perl clang gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server bmake
       - run: make test ARGS='-m "not long"'
@@ -39,6 +39,6 @@ jobs:
       matrix:
         python: ["3.11", "3.13", "3.14", "3.15"]
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: make verify-all
       - run: make fuzz-all ARGS='--rounds=2 --seed=20150330 --kept=/dev/null'

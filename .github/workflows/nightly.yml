@@ -37,14 +37,14 @@ jobs:
               advice c-example callers check-proofs collect-interleavings collect-random findings recorded-current
               recorded-real sync-advice sync-orders sync-random
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.13"
       - run: sudo apt-get update && sudo apt-get install --yes libjson-c-dev
       - run: make verify-deep ARGS="${{ matrix.names }} --html verify.html"
       - if: always()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: verify-${{ matrix.part }}
           path: |
@@ -57,7 +57,7 @@ jobs:
     env:
       REQUIRE_TOOLS: "1"
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: apt-get update
       - run: apt-get install --yes --no-install-recommends perl clang gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server bmake
       - run: make test-slow ARGS='-m long'
@@ -65,8 +65,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.x"
           check-latest: true
@@ -81,8 +81,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.11"
       # The lower bounds of pyproject.toml.
@@ -94,18 +94,18 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: make verify # with only the packages that it installs itself
   fuzz:
     runs-on: ubuntu-latest
     timeout-minutes: 240
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
         with:
           python-version: "3.13"
       # Restore and save are separate steps because actions/cache saves nothing after a failure.
-      - uses: actions/cache/restore@v4
+      - uses: actions/cache/restore@v5
         with:
           path: .hypothesis
           key: fuzz-${{ github.run_id }}
@@ -114,12 +114,12 @@ jobs:
       - if: ${{ !cancelled() }} # a failure of the machines must not keep the tests from running
         run: make fuzz-all MINUTES=180 ARGS=tests # undecided unless a whole round fits
       - if: always()
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v5
         with:
           path: .hypothesis
           key: fuzz-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: failures
           path: .hypothesis
