@@ -3,6 +3,7 @@
 Each kind is an entry of KINDS whose module is imported when its first record appears.
 """
 
+import codecs
 import json
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
@@ -160,11 +161,12 @@ def explain(lines: Lines, line: bytes, kind: RecordKind | None, error: Exception
         return lines.unreadable("is a comment, which JSON does not allow; remove it")
     if isinstance(error, NestingError):
         return lines.unreadable(f"is nested too deeply, expected an object of at most {RECORD_NESTING} levels")
-    if isinstance(error, UnicodeDecodeError):
-        return lines.unreadable("is not UTF-8 text")
     text, _, path = str(error).partition(" - at `")
     path = path.removesuffix("`")
     if not isinstance(error, msgspec.ValidationError):
+        # The error does not tell: for bad UTF-8, its class and its words depend on the version of msgspec.
+        if line.lstrip().startswith(b"{") and not _is_utf8(line):
+            return lines.unreadable("is not UTF-8 text")
         text = text.removeprefix("JSON is malformed: ").replace("Input data was truncated", "it ends too early")
         return lines.unreadable(f"is not JSON: {text}")
     reason = _in_words(text.partition(", got ")[0]) + _got(line, path, text)
@@ -176,6 +178,15 @@ def explain(lines: Lines, line: bytes, kind: RecordKind | None, error: Exception
         reason = reasons.get(match[1], f"is not a field of the {kind.name}")
         field = f"{field}.{match[2]}".removeprefix(".")
     return lines.unreadable(reason, field or None)
+
+
+def _is_utf8(line: bytes) -> bool:
+    """Return whether a line is UTF-8. Its last character may be incomplete, as in a truncated record."""
+    try:
+        codecs.getincrementaldecoder("utf-8")().decode(line)
+    except UnicodeDecodeError:
+        return False
+    return True
 
 
 def _in_words(text: str) -> str:

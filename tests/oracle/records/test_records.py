@@ -120,6 +120,8 @@ MALFORMED: dict[str, tuple[bytes, str | None, str]] = {
     "a string": (b'"x"', None, "expected an object"),
     "text that is not UTF-8": (json.dumps(GOOD).encode().replace(b"ok", b"\xff"), None, "is not UTF-8"),
     "a key that is not UTF-8": (json.dumps(GOOD).encode().replace(b'"m"', b'"\xff"'), None, "is not UTF-8"),
+    "a bad byte in a field that is no text": (b'{"k":"a","m":\xff}', None, "is not UTF-8"),
+    "half a character at the end": ('{"k":"\u00e9'.encode()[:-1], None, "is not JSON: it ends too early"),
     "binary noise": (bytes(range(14, 256)), None, "is not JSON"),
     "zero bytes": (b"\0" * 100, None, "is not JSON"),
     "a tower of brackets": (b"[" * 10**6, None, "expected an object"),
