@@ -210,7 +210,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
         prove_report.list_obligations(asked, as_json)
         return ExitStatus.AGREE
     if smt2:
-        prove_report.export(asked, smt2, as_json)
+        prove_report.export(asked, smt2, as_json, semantics)
         return ExitStatus.AGREE
     solvers = SOLVERS if solver == "both" else tuple(name for name in SOLVERS if name == solver)
     lifted = time.process_time() - started

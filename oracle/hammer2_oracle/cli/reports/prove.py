@@ -27,7 +27,7 @@ from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.spelling import spelled
 from hammer2_oracle.terminal.status import ExitStatus, worst
-from hammer2_oracle.terminal.words import counted
+from hammer2_oracle.terminal.words import counted, listed
 from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, script
 from hammer2_proofs.engines.smt.obligations import Status as Answer
 from hammer2_proofs.engines.smt.values import negation
@@ -47,6 +47,12 @@ STATUS: Final = {
     Answer.UNDECIDED: ExitStatus.UNDECIDED,
 }
 ONE_SOLVER: Final = "only one solver"
+OWN_REPAIRS: Final = {
+    "master-count": "repaired-2",
+    OPERATION_VOTES: "repaired-2",
+    "protocol": "the repairs of a separate model",
+}
+"""The families that ignore ``--semantics``, and what they use instead. The others follow it, or hold for every set."""
 FILE_NAME_LENGTH: Final = 100
 WIDTH: Final = 100
 VERDICT_WIDTH: Final = 10
@@ -147,6 +153,7 @@ class _Statements(_Questions):
         super().__init__()
         self._names = names
         self._semantics = semantics
+        self._other_repairs = _other_repairs([obligation for obligation, _ in to_ask], semantics)
         self._family = ""
         self._parts: dict[str, list[Statement]] = defaultdict(list)
         self._answers: dict[str, Counter[Answer]] = defaultdict(Counter)
@@ -173,6 +180,9 @@ class _Statements(_Questions):
         """Return the counts, whose form up to the first comma is released, and the restrictions of the whole run."""
         counts = tally.sentence.rpartition(", ")[0]
         chosen = ["only the named proofs"] * bool(self._names)
+        if self._other_repairs:
+            used = [f"the {family} proofs use {repairs}" for family, repairs in self._other_repairs.items()]
+            chosen.append(f"instead of --semantics {spelled(semantics_name(self._semantics))}, {listed(used)}")
         chosen += [str(each) for each in restrictions if each.what == ONE_SOLVER or each == ONLY_THE_REFERENCE]
         return "; ".join([f"{counts}, counted in solver queries", *chosen])
 
@@ -226,13 +236,23 @@ def needs_more_repairs(obligation: Obligation, semantics: Semantics | Repairs) -
     return obligation.name.startswith(f"{OPERATION_VOTES}: ") and semantics not in (REPAIRED_2, REPAIRED_3)
 
 
+def _other_repairs(asked: Sequence[Obligation], semantics: Semantics | Repairs) -> dict[str, str]:
+    """Return the families of these obligations that do not use the chosen repairs, and what each uses instead."""
+    families = {obligation.name.partition(":")[0] for obligation in asked}
+    chosen = semantics_name(semantics)
+    return {family: used for family, used in OWN_REPAIRS.items() if family in families and used != chosen}
+
+
+def _repair_restrictions(asked: Sequence[Obligation], semantics: Semantics | Repairs) -> list[Restriction]:
+    return [Restriction(f"{family} only under {used}") for family, used in _other_repairs(asked, semantics).items()]
+
+
 def _restrictions(
     asked: Sequence[Obligation], names: Sequence[str], solvers: Sequence[Solver], semantics: Semantics | Repairs
 ) -> Iterator[Restriction]:
     if names:
         yield Restriction("only the named obligations", " ".join(map(quoted, names)))
-    if any(needs_more_repairs(obligation, semantics) for obligation in asked):
-        yield Restriction(f"{OPERATION_VOTES} only under repaired-2")
+    yield from _repair_restrictions(asked, semantics)
     for family, rest in NOT_PROVED.items():
         if any(obligation.name.startswith(f"{family}: ") for obligation in asked):
             yield Restriction(f"{family}: {rest}")
@@ -253,7 +273,9 @@ def list_obligations(asked: Sequence[Obligation], as_json: bool) -> None:
         click.echo(f"{'+'.join(obligation.solvers):<8} {_spelled(obligation.name)}")
 
 
-def export(asked: Sequence[Obligation], directory: Path, as_json: bool) -> None:
+def export(
+    asked: Sequence[Obligation], directory: Path, as_json: bool, semantics: Semantics | Repairs = REPAIRED
+) -> None:
     """Write each obligation as an SMT-LIB script: a solver that answers unsat proves it."""
     directory.mkdir(parents=True, exist_ok=True)
     for number, obligation in enumerate(asked, 1):
@@ -262,10 +284,12 @@ def export(asked: Sequence[Obligation], directory: Path, as_json: bool) -> None:
         if_sat = "undecided, because the script abstracts from definitions" if obligation.refinement else "refuted"
         head = f"; {obligation.name}\n; unsat: proved, sat: {if_sat}\n"
         (directory / f"{number:04}-{name}.smt2").write_text(head + text)
+    restrictions = _repair_restrictions(asked, semantics)
     if as_json:
-        click.echo(json.dumps({"command": "prove --smt2", "directory": str(directory), "scripts": len(asked)}))
+        report = {"command": "prove --smt2", "directory": str(directory), "scripts": len(asked)}
+        click.echo(json.dumps(report | {"restrictions": restrictions_json(restrictions)}))
         return
-    click.echo(f"{counted(len(asked), 'script')} in {directory}: unsat is proved")
+    click.echo("; ".join([f"{counted(len(asked), 'script')} in {directory}: unsat is proved", *map(str, restrictions)]))
 
 
 def _as_json(

@@ -339,6 +339,36 @@ def test_a_proof_of_the_operations_never_passes_for_one_with_fewer_repairs():
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("family", "semantics", "used"),
+    [
+        ("operation-votes", "repaired", "repaired-2"),
+        ("operation-votes", "repaired-2", None),
+        ("operation-votes", "repaired-3", "repaired-2"),
+        ("master-count", "original", "repaired-2"),
+        ("master-count", "repaired-2", None),
+        ("master-count", "repaired-3,-fresh_focus", "repaired-2"),
+        ("protocol", "original", "separate model"),
+        ("node-marks", "repaired-3", None),
+        ("equivalence", "original", None),
+        ("properties", "original", None),
+    ],
+)
+def test_the_last_line_names_other_repairs_than_the_chosen_ones(family, semantics, used, monkeypatch, tmp_path):
+    monkeypatch.setattr(proving, "FAMILIES", dict.fromkeys([family, "counting"], lambda *_: iter([KINDS["true"]])))
+    arguments = "true", "--semantics", semantics
+    for form in [], ["--verbose"], ["--smt2", str(tmp_path)]:
+        result = run(*arguments, *form)
+        assert result.exit_code == Status.AGREE
+        in_json = [each["what"] for each in json.loads(run(*arguments, *form, "--json").stdout)["restrictions"]]
+        for remarks in result.stdout.splitlines()[-1].split("; "), in_json:
+            named_sets = {
+                name for name in ("repaired-2", "separate model") for r in remarks if family in r and name in r
+            }
+            assert named_sets == ({used} if used else set())
+
+
+@pytest.mark.slow
 def test_a_pass_under_repaired_3_names_what_is_only_modelled_or_tested():
     names = "node-marks: resync", "operation-votes: lock: the_focus_is_the_best_member"
     report = json_report("--semantics", "repaired-3", *names)
