@@ -101,8 +101,15 @@ def has_python() -> bool:
 @contextlib.contextmanager
 def alone() -> Iterator[None]:
     """Serialize concurrent runs of make."""
-    with (ROOT / "pyproject.toml").open("rb") as file:
-        fcntl.flock(file, fcntl.LOCK_EX)
+    lock = ROOT / "build" / "environment.lock"  # not in .venv, which `venv --clear` empties
+    with contextlib.ExitStack() as stack:
+        try:
+            lock.parent.mkdir(exist_ok=True)
+            file = stack.enter_context(lock.open("ab"))  # on NFS, an exclusive lock needs a writable file
+        except OSError:
+            pass  # a read-only checkout can still use a current .venv
+        else:
+            fcntl.flock(file, fcntl.LOCK_EX)
         yield
 
 

@@ -17,6 +17,7 @@ from hammer2_oracle.cli import COMMANDS
 from hammer2_oracle.selfcheck.verify.steps import level
 from hammer2_oracle.selfcheck.verify.subjects import steps_for
 from tests.support import optional_packages
+from tests.support.nfs import lock_as_on_nfs
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 
@@ -231,6 +232,24 @@ def test_a_missing_environment_is_made_and_a_current_one_left_alone(commands: li
     commands.clear()
     assert environment.main() == 0
     assert commands == []
+
+
+def test_on_nfs_the_environment_is_made_by_one_run_at_a_time(commands, clone, monkeypatch):
+    lock_as_on_nfs(monkeypatch)
+    assert environment.main() == 0
+    assert kinds(commands) == ["make", "install", "link", "optional"]
+    with environment.alone():
+        shutil.rmtree(clone / ".venv")  # the run that holds the lock may recreate it
+        with pytest.raises(BlockingIOError):
+            environment.main()
+
+
+def test_a_current_environment_serves_where_no_lock_file_can_be_made(commands, clone):
+    assert environment.main() == 0
+    shutil.rmtree(clone / "build")
+    (clone / "build").touch()  # permissions would not stop root
+    commands.clear()
+    assert (environment.main(), commands) == (0, [])
 
 
 def test_uv_installs_with_the_hashes_if_it_is_on_the_path(commands, clone):

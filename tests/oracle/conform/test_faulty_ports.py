@@ -79,7 +79,7 @@ def test_stopping_conform_stops_the_port(number, status):
         wait_until(lambda: hanging.read_text() or process.poll() is not None)
         process.send_signal(number)
     assert process.returncode == status
-    with hanging.open() as file:
+    with hanging.open("a") as file:
         fcntl.flock(file, fcntl.LOCK_EX)  # blocks until the test's timeout if the port is alive
 
 

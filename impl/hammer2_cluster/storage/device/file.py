@@ -153,10 +153,13 @@ class FileDevice:
             os.close(file)
         return cls(path)
 
-    def _lock(self) -> None:
+    def _lock(self, mode: int = fcntl.LOCK_EX) -> None:
         try:
-            fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(self._file, mode | fcntl.LOCK_NB)
         except ordinary(OSError) as error:
+            if error.errno == errno.EBADF and mode == fcntl.LOCK_EX and not self._is_writable:
+                self._lock(fcntl.LOCK_SH)  # NFS gives a read-only file only this lock, which still keeps writers out
+                return
             if error.errno != errno.EWOULDBLOCK:
                 kind = ShortageError if is_shortage(error) else DeviceError
                 raise kind(f"{self.path}: cannot be locked: {error.strerror}") from None

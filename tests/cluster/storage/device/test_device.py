@@ -37,6 +37,7 @@ from hammer2_cluster.storage.device.faults import EVERYWHERE, Fault, FaultyDevic
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.tree.chains import at_once
+from tests.support.nfs import lock_as_on_nfs
 from tests.support.waiting import DEADLINE_SECONDS
 
 SIZE = 1 << 18
@@ -105,6 +106,17 @@ def test_a_file_has_one_user_at_a_time(tmp_path: Path) -> None:
     FileDevice(tmp_path / "image").close()
 
 
+@pytest.mark.parametrize("first_writes", [False, True])
+def test_on_nfs_a_reader_and_a_writer_exclude_each_other(tmp_path, monkeypatch, first_writes):
+    lock_as_on_nfs(monkeypatch)
+    FileDevice.make(tmp_path / "image", SIZE).close()
+    first = FileDevice(tmp_path / "image", writable=first_writes)
+    with pytest.raises(BusyError):
+        FileDevice(tmp_path / "image", writable=not first_writes)
+    first.close()
+    FileDevice(tmp_path / "image", writable=not first_writes).close()
+
+
 def test_lock_error_is_not_reported_as_in_use(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def flock(_file: int, _how: int) -> None:
         raise OSError(errno.ENOLCK, os.strerror(errno.ENOLCK))
@@ -125,7 +137,7 @@ def test_missing_truncated_or_existing_file_gets_a_one_line_error(tmp_path: Path
         FileDevice(path)
     with pytest.raises(DeviceError, match="File exists"):
         FileDevice.make(path, SIZE)
-    with path.open("rb") as file:  # a refused file stays unlocked
+    with path.open("r+b") as file:  # a refused file stays unlocked
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
 
 

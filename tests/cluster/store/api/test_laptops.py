@@ -155,7 +155,7 @@ def test_opening_does_not_wait_for_another_client_after_a_watcher_was_killed(tmp
 
 def test_work_is_announced_although_a_client_is_just_probing_the_lock(tmp_path, monkeypatch):
     monkeypatch.setattr(timing, "GIVE_WAY_SECONDS", 30)
-    with (tmp_path / background.FILE).open("wb") as probe:
+    with (tmp_path / background.FILE).open("w+b") as probe:
         fcntl.flock(probe, fcntl.LOCK_SH)
 
         def end_probe(stop):

@@ -160,7 +160,7 @@ def test_an_interrupt_ends_running_pieces_and_waiting_steps():
     """
     run = runner.run_steps([in_pieces("a", body, 3, sampled=3), in_pieces("b", body, 3, sampled=1), whole("last")], 1)
     assert ([result.status for result in run.results], len(run.not_run)) == ([ExitStatus.UNDECIDED] * 2, 1)
-    with LOG.open() as log:
+    with LOG.open("r+") as log:
         fcntl.flock(log, fcntl.LOCK_EX)
         assert not log.read()
 

@@ -224,7 +224,7 @@ def test_a_step_and_its_workers_end_with_the_process_that_started_them(tmp_path:
     )
     start = f"from {process.__name__} import *; run(Step('s', ('python', '-c', {step!r}), 60), Stopper(), print)"
     assert subprocess.run([sys.executable, "-c", start], check=False).returncode == -signal.SIGKILL
-    with lock.open() as file:
+    with lock.open("r+") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
     assert not mark.exists()
 
@@ -355,7 +355,7 @@ def test_child_processes_do_not_outlive_their_step(tmp_path: Path) -> None:
         f"subprocess.Popen([sys.executable, '-c', {child!r}], stdin=lock, stdout=-3, stderr=-3)"
     )
     assert process.run(Step("parent", ("python", "-c", parent), 60), Stopper(), print).status == PASSED
-    with lock.open() as file:
+    with lock.open("r+") as file:
         fcntl.flock(file, fcntl.LOCK_EX)  # the child inherited the lock, and holds it until it ends
     assert not mark.exists()
 
