@@ -15,9 +15,11 @@ import click
 
 from hammer2_proofs.engines.mutation.injection import Bug, edited_text, read_bugs
 from hammer2_proofs.engines.mutation.mutants import Mutant
-from hammer2_proofs.engines.mutation.score import measure
+from hammer2_proofs.engines.mutation.report import Options, Report
+from hammer2_proofs.engines.mutation.runner import Draw
+from hammer2_proofs.engines.mutation.score import MutationScore, measure
 from hammer2_proofs.support.status import ExitStatus
-from mutate_store import judge, problem_without_mutants, unchanged
+from mutant_tests import judge, problem_without_mutants, unchanged
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
 
@@ -36,22 +38,33 @@ def mutant_of(bug: Bug) -> Mutant:
     return replace(unchanged(bug.edits[0].module), name=claim_of(bug), description=bug.name, text=text)
 
 
+def score_of(draw: Draw[Bug]) -> MutationScore:
+    """Run the test of each bug on its mutant. Raises click.UsageError if a test fails without one."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that judge ends the tests
+    mutants = {bug: mutant_of(bug) for bug in draw.chosen}
+    for module in sorted({mutant.module for mutant in mutants.values()}):
+        tests = sorted({bug.check for bug, mutant in mutants.items() if mutant.module == module})
+        if problem := problem_without_mutants(module, tests):
+            raise click.UsageError(problem)
+    results = (judge(mutants[bug], [bug.check]) for bug in draw)
+    return measure(f"{len({*map(claim_of, mutants)})} claims", results, draw.count)
+
+
+def experiment(options: Options) -> Report:
+    """Run the target `failures` of `python -m hammer2_oracle.mutation`."""
+    draw = options.draw([*read_bugs(FILE).values()])
+    return Report(score_of(draw), draw)
+
+
 @click.command(help=__doc__)
 @click.argument("claims", metavar="[CLAIM]...", nargs=-1)
 @click.option("--file", type=click.Path(exists=True, path_type=Path), default=FILE, help="Where the mutants are.")
 def main(claims: Sequence[str], file: Path) -> None:
     """Run the mutants of the named claims, or of all."""
-    chosen = {bug: mutant_of(bug) for bug in read_bugs(file).values() if not claims or claim_of(bug) in claims}
-    tried = {claim_of(bug) for bug in chosen}
-    if unknown := sorted({*claims} - tried):
+    chosen = [bug for bug in read_bugs(file).values() if not claims or claim_of(bug) in claims]
+    if unknown := sorted({*claims} - {*map(claim_of, chosen)}):
         raise click.UsageError(f"no mutant takes {', '.join(unknown)} away")
-    for module in sorted({mutant.module for mutant in chosen.values()}):
-        tests = sorted({bug.check for bug, mutant in chosen.items() if mutant.module == module})
-        if problem := problem_without_mutants(module, tests):
-            raise click.UsageError(problem)
-
-    results = (judge(mutant, [bug.check]) for bug, mutant in chosen.items())
-    score = measure(f"{len(tried)} claims", results, len(chosen))
+    score = score_of(Draw(chosen, sample=None, seed=0, seconds=None))
     print(score.summary)
     unkilled = {*score.survivors, *score.inconclusive}
     if again := dict.fromkeys(claim_of(bug) for bug in chosen if bug.name in unkilled):
@@ -60,5 +73,4 @@ def main(claims: Sequence[str], file: Path) -> None:
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that judge ends the tests
     main()

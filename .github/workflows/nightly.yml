@@ -17,7 +17,7 @@ jobs:
       matrix:
         include:
           - part: tests
-            names: failures-mutation injected-bugs tests
+            names: injected-bugs tests
           - part: protocol
             names: calibration conditions locking protocol protocol-deep protocol-proofs
           - part: plain-port

@@ -152,17 +152,11 @@ MOVED = {
 """The present name of each released module or package."""
 
 RENAMED = {
-    "store.api.cluster": {
-        "MOST_FILES": "MAX_FILES",
-    },
     "store.api.storage.notes": {
         "kept": "injected_failures",
     },
     "storage.files.filesystem": {
         "MOST_SNAPSHOTS": "MAX_SNAPSHOTS",
-    },
-    "store.network.views": {
-        "MOST_VIEWS": "MAX_VIEWS",
     },
     "replication.disks.tree_diff": {
         "MOST_AT_ONCE": "MAX_AT_ONCE",

@@ -152,9 +152,6 @@ RENAMED = {
         "ingredients": "mechanisms",
         "the_seed_has": "mechanisms_of_the_original",
     },
-    "image.tables": {
-        "MOST_MBR_SECTORS": "MAX_MBR_SECTORS",
-    },
     "operations.counterexamples": {
         "MOST_BAD": "MAX_BAD",
     },
@@ -166,9 +163,6 @@ RENAMED = {
     },
     "protocol.record": {
         "MOST_WRITES": "MAX_WRITES",
-    },
-    "selfcheck.fuzz.ports": {
-        "MOST_TOO_SLOW_SHARE": "MAX_TOO_SLOW_SHARE",
     },
     "terminal.options": {
         "silence_option": "timeout_option",

@@ -14,11 +14,13 @@ MOVED = {
     "engines.explorer.models": "replication.protocol.models",
     "engines.explorer.teeth": "replication.protocol.mutation",
     "engines.explorer.verification": "replication.protocol.verification",
+    "engines.mutation.survivors": "engines.mutation._released_survivors",
     "equivalence": "original.decision.equivalence",
     "examples": "original.decision.examples",
     "exchange": "original.decision.symmetry",
     "explorer": "engines.explorer",
     "expressions": "engines.smt.expressions",
+    "hunt_survivors": "store.stateful._released_hunt",
     "induction": "original.decision.induction",
     "inputs": "original.decision.inputs",
     "interleavings": "original.interleavings",
@@ -79,7 +81,7 @@ MOVED = {
     "store.survival": "replication.survival",
     "stored_matrix": "original.decision.stored_matrix",
     "survival": "replication.survival",
-    "survivors": "engines.mutation.survivors",
+    "survivors": "engines.mutation._released_survivors",
     "sync": "upstream.sync",
     "teeth": "original.decision.mutation",
     "twin": "original.decision.naive",
@@ -89,40 +91,11 @@ MOVED = {
 """The present name of each released module or package."""
 
 RENAMED = {
-    "c_prover.compiler": {
-        "MOST_MEMORY": "MAX_MEMORY",
-        "MOST_MISSING": "MAX_MISSING",
-        "MOST_OUTPUT": "MAX_OUTPUT",
-        "MOST_PARENTS": "MAX_PARENTS",
-    },
-    "c_prover.directives": {
-        "MOST_DEPTH": "MAX_DEPTH",
-    },
-    "c_prover.expressions": {
-        "MOST_INSTRUCTIONS": "MAX_INSTRUCTIONS",
-    },
     "c_prover.machine": {
         "MOST_ROUNDS": "MAX_ROUNDS",
         "MOST_STEPS": "MAX_STEPS",
     },
-    "c_prover.propositional": {
-        "MOST_ALTERNATIVES": "MAX_ALTERNATIVES",
-        "MOST_LEMMAS": "MAX_LEMMAS",
-        "MOST_ORDERED": "MAX_ORDERED",
-        "MOST_THRESHOLDS": "MAX_THRESHOLDS",
-    },
-    "c_prover.tokens": {
-        "MOST_BYTES": "MAX_BYTES",
-        "MOST_TOKENS": "MAX_TOKENS",
-    },
-    "c_prover.typing_rules": {
-        "MOST_ELEMENTS": "MAX_ELEMENTS",
-    },
-    "c_prover.words": {
-        "MOST_ALTERNATIVES": "MAX_ALTERNATIVES",
-    },
     "engines.explorer.generate": {
-        "MOST_CLAIMS": "MAX_CLAIMS",
         "MOST_STEP_INVARIANTS": "MAX_STEP_INVARIANTS",
     },
     "engines.explorer.machine": {
@@ -136,17 +109,11 @@ RENAMED = {
     "engines.explorer.trace": {
         "TwinsDisagree": "ReplayMismatch",
     },
-    "engines.explorer.workers": {
-        "MOST_SPARE": "MAX_SPARE",
-    },
-    "engines.mutation.survivors": {
+    "engines.mutation._released_survivors": {
         "kept": "load_survivors",
     },
     "engines.smt.values": {
         "MOST_SHIFT_BIT": "MAX_SHIFT_BIT",
-    },
-    "hunt_survivors": {
-        "MOST_SECONDS": "MAX_SECONDS",
     },
     "original.decision.examples": {
         "Judged": "Evaluation",
@@ -232,7 +199,6 @@ RENAMED = {
     },
     "store.schedules.ablation": {
         "MOST_BAD": "MAX_BAD",
-        "MOST_GUIDED_RUNS": "MAX_GUIDED_RUNS",
     },
     "store.schedules.guided": {
         "MOST_MOVES": "MAX_MOVES",
@@ -249,14 +215,8 @@ RENAMED = {
     "store.schedules.world": {
         "MOST_CALLS": "MAX_CALLS",
     },
-    "store.stateful.programs": {
-        "SITUATIONS_PER_PROGRAM": "SCENARIOS_PER_PROGRAM",
-    },
     "store.stateful.scenarios": {
         "Situation": "Scenario",
-    },
-    "store.stateful.simulator.history": {
-        "Trouble": "FaultKind",
     },
     "store.stateful.simulator.scheduler": {
         "MOST_TURNS": "MAX_TURNS",
@@ -276,7 +236,6 @@ SPLIT = {
     "original.operations.search": ["original.operations._released"],
     "replication.protocol.mutation": ["replication.protocol._released"],
     "store.schedules.injected_bugs": ["store.schedules._released"],
-    "store.stateful.checks.protocol": ["replication.traces"],
     "store.stateful.model": ["support.promises"],
     "store.stateful.programs": ["store.stateful._released"],
     "store.stateful.reach": ["store.stateful._released"],

@@ -11,7 +11,7 @@ import mutate_claims
 from hammer2_oracle.selfcheck.claims.ledger import checks
 from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_spec.original.claims import CLAIMS
-from mutate_store import function_of
+from mutant_tests import function_of
 
 BUGS = read_bugs(mutate_claims.FILE).values()
 IMPORT_FAILS = {

@@ -16,11 +16,9 @@ import click
 
 from hammer2_cluster.core.program import python
 from hammer2_oracle.mutation.sampling import judge_samples
-from hammer2_oracle.mutation.targets import IN_TOOLS, OPERATIONS, STORE, TARGETS
+from hammer2_oracle.mutation.targets import IN_TOOLS, RELEASED_TARGETS, TARGETS
 from hammer2_proofs.engines.mutation.report import Options, Report
 from hammer2_proofs.engines.mutation.runner import seconds_option
-from hammer2_proofs.engines.mutation.score import Outcome
-from hammer2_proofs.engines.mutation.survivors import KEPT, keep
 from hammer2_proofs.support.options import seed_option, usable_cores
 from hammer2_proofs.support.paths import INSTALLED, ROOT
 from hammer2_proofs.support.status import ExitStatus
@@ -35,21 +33,24 @@ def table() -> Iterator[str]:
 
 
 @click.command(help=__doc__, epilog="\n".join(table()))
-@click.argument("target", metavar="TARGET", type=click.Choice([*TARGETS]))
+@click.argument("target", metavar="TARGET", type=click.Choice([*TARGETS, *RELEASED_TARGETS]))
 @click.argument("parts", metavar="[PART]...", nargs=-1)
 @click.option("--sample", "--most", type=click.IntRange(0), help="Mutants to draw; 0 for all.  [default: see below]")
 @click.option("--least", type=click.FloatRange(0, 100), help="The minimum score in percent.  [default: see below]")
 @seed_option()
 @seconds_option
 @click.option("--jobs", type=click.IntRange(1), default=usable_cores(), help="The most mutants to try at once.")
-@click.option("--keep", "is_kept", is_flag=True, help="Add the survivors to those that hunt_survivors searches for.")
+@click.option("--keep", "is_kept", is_flag=True, hidden=True)
 def main(target: str, least: float | None, is_kept: bool, **arguments: Any) -> None:  # noqa: ANN401 - the Options
     """Run a target's experiment."""
+    if is_kept:
+        click.echo("Survivors are no longer stored, so --keep has no effect.", err=True)
+    if target in RELEASED_TARGETS:
+        target, arguments["parts"] = RELEASED_TARGETS[target], ()
+        click.echo(f"The store is no longer mutated at random. Running the target {target} instead.", err=True)
     entry, options = TARGETS[target], Options(target, **arguments)
     if options.parts and not entry.part:
         raise click.UsageError(f"{target} has no parts; leave out {' '.join(options.parts)}")
-    if is_kept and entry.module not in (OPERATIONS, STORE):
-        raise click.UsageError(f"hunt_survivors cannot search for mutants of {target}; leave out --keep")
     if INSTALLED and entry.module in IN_TOOLS:
         raise click.UsageError(f"{target} runs the project's tests; use a checkout")
     has_defaults = least is None and options.sample is None and options.seconds is None and not options.parts
@@ -59,8 +60,6 @@ def main(target: str, least: float | None, is_kept: bool, **arguments: Any) -> N
 
     def run_sample(seed: int) -> Report:
         report: Report = import_module(entry.module).experiment(options._replace(seed=seed))
-        if is_kept:
-            keep([result.mutant for result in report.score.results if result.outcome is Outcome.SURVIVED], KEPT)
         return report
 
     try:

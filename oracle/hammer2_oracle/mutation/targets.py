@@ -19,13 +19,12 @@ class Target(NamedTuple):
 
 CONTRACTS: Final = "hammer2_oracle.mutation.contracts"
 OPERATIONS: Final = "hammer2_oracle.mutation.operations"
-PORT: Final = "hammer2_oracle.mutation.port"
 PROTOCOL: Final = "hammer2_proofs.replication.protocol.mutation"
 VOTE: Final = "hammer2_proofs.upstream.vote.mutation"
 VOTES: Final = "hammer2_proofs.original.votes.mutation"
-STORE: Final = "mutate_store"
+CLAIMS: Final = "mutate_claims"
 CONFORM: Final = "mutate_ports"
-IN_TOOLS: Final = (STORE, CONFORM)
+IN_TOOLS: Final = (CLAIMS, CONFORM)
 """The modules that are in tools/, because they need the tests."""
 
 TARGETS: Final = {
@@ -35,10 +34,8 @@ TARGETS: Final = {
     "replay": Target(OPERATIONS, "the operations, against the recorded traces", 300, 89),
     "conform": Target(CONFORM, "resolve and the operations as ports, against the command conform", 60, 75, "SEMANTICS"),
     "vote": Target(VOTE, "upstream's vote, against its properties and the cases of conform", 300, 91),
-    "port": Target(PORT, "the example port in C, against the cases of conform"),
     "protocol": Target(PROTOCOL, "the models `protocol` and `tree`, against the model checker", 150, 65, "MODEL"),
-    "failures": Target(STORE, "failure handling and resync, against their tests", 40, 55),
-    "front-end": Target(STORE, "the runners, against their tests"),
-    "store": Target(STORE, "a node's tree, files and devices, against their tests", part="MODULE"),
-    "store-nearest": Target(STORE, "the same, against only the tests nearest to each module", part="MODULE"),
+    "failures": Target(CLAIMS, "a listed bug for each claim about failures and resync, against its test", least=100),
 }
+RELEASED_TARGETS: Final = dict.fromkeys(("front-end", "store", "store-nearest"), "failures")
+"""The target that runs in place of each one that mutated the store at random."""

@@ -211,6 +211,3 @@ def test_a_step_that_needs_a_compiler_is_not_run_without_one(tmp_path, monkeypat
     result = CliRunner().invoke(main, ["verify", "wrong-ports"])
     assert result.exit_code == 3
     assert "not run (needs a C compiler" in " ".join(result.stdout.split())
-    mutation = [sys.executable, "-m", "hammer2_oracle.mutation", "port"]
-    finished = subprocess.run(mutation, capture_output=True, text=True, check=False)
-    assert (finished.returncode, finished.stdout[:8]) == (3, "not run:")

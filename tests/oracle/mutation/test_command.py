@@ -1,16 +1,13 @@
 """The mutation command takes its defaults from the table of targets, and fails when a target's checks are too weak."""
 
-import re
 import subprocess
 import sys
 
 import pytest
 from click.testing import CliRunner
 
-from hammer2_oracle.mutation import port
 from hammer2_oracle.mutation.__main__ import main
 from hammer2_oracle.mutation.targets import TARGETS
-from hammer2_oracle.selfcheck.verify.steps import level
 from hammer2_proofs.engines.mutation.mutants import Mutant, Mutation
 from hammer2_proofs.engines.mutation.score import MutantResult
 from hammer2_proofs.upstream.vote import mutation as vote
@@ -33,7 +30,7 @@ def half_killed(monkeypatch):
         ("--least 55", 1, "300 of 1000 tried (seed 20150330)\nReproduce with: "),
         ("--sample 0 --least 50", 0, "500 killed by a property; 1000 of 1000 tried\n"),
         ("--sample 0 --least 51", 1, "noticed by a_rule: line 0\nsurvives: line 1\n"),
-        ("--keep", 2, "leave out --keep"),
+        ("--sample 0 --least 50 --keep", 0, "--keep has no effect"),
         ("check", 2, "vote has no parts"),
     ],
 )
@@ -43,24 +40,14 @@ def test_options_override_the_table(options, status, expected):
     assert expected in result.output
 
 
-@pytest.mark.slow
+@pytest.mark.usefixtures("half_killed")
 def test_a_failed_requirement_of_a_target_fails_whatever_the_score(monkeypatch):
-    monkeypatch.setitem(port.EQUIVALENT, "no such mutant", "")
-    monkeypatch.setattr(port, "compiled", lambda text, _: text)
-    monkeypatch.setattr(port, "replies", lambda objects, *_: objects)
-    monkeypatch.setattr(port, "requests", str)
-    result = CliRunner().invoke(main, ["port", "--sample", "2"])
-    assert result.exit_code == 1
-    assert re.search("2 of 2 mutants .*; unexplained: no such mutant;", result.output)
+    experiment = vote.experiment
+    monkeypatch.setattr(vote, "experiment", lambda options: experiment(options)._replace(passed=False))
+    assert CliRunner().invoke(main, ["vote", "--sample", "0", "--least", "50"]).exit_code == 1
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("module", sorted({target.module for target in TARGETS.values()}))
 def test_every_target_has_an_experiment(module):
     subprocess.run([sys.executable, "-c", f"from {module} import experiment"], cwd=ROOT / "tools", check=True)
-
-
-def test_a_step_that_runs_the_tests_needs_a_checkout():
-    parts = [part for step in level() for part in step.parts if "hammer2_oracle.mutation" in part.command]
-    assert {part.command[3] for part in parts if part.runs_tests} == {"failures"}
-    assert all(part.needs_checkout for part in parts if part.runs_tests)

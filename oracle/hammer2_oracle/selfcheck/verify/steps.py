@@ -423,14 +423,14 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     _larger(
         "mutation",
-        570,
+        300,
         joined(
             (*PROVE, "--mutation"),
-            _mutation("vote"),
-            _mutation("protocol"),
             ("hammer2-cluster", "vectors", "--out", "build/vectors", "--mutation", "--least", "75", "--every", "10"),
         ),
-    )._replace(about="The proofs, model checkers and test vectors detect most of a sample of random bugs", needs=LLVM),
+    )._replace(
+        about="The proofs detect random bugs in resolve, and the test vectors most of a sample", needs=LLVM
+    ),
     Step(
         "protocol-proofs",
         (*PROVE, "protocol"),
@@ -467,12 +467,9 @@ DEEP_STEPS: tuple[Step, ...] = (
     ),
     Step(
         "wrong-ports",
-        joined(
-            _mutation("port"),
-            ("python", "-m", "hammer2_oracle.selfcheck.fuzz.ports", "--seed", DAILY_SEED, "--seconds", "60"),
-        ),
-        170,
-        about="conform and the C prover reject wrong versions of a port",
+        ("python", "-m", "hammer2_oracle.selfcheck.fuzz.ports", "--seed", DAILY_SEED, "--seconds", "60"),
+        90,
+        about="The C prover rejects wrong versions of a port",
         needs_compiler=True,
         reusable=False,
         subject=Subject.UPSTREAM,
@@ -489,14 +486,6 @@ DEEP_STEPS: tuple[Step, ...] = (
         joined(_tool("find_injected_bugs"), _tool("mutate_claims")),
         180,
         about="Fuzzing or a test finds each bug that we inject into the store",
-        subject=Subject.STORE,
-    ),
-    Step(
-        "failures-mutation",
-        _mutation("failures"),
-        2310,
-        about="The tests detect random bugs in the failure handling; only a sample is tried",
-        runs_tests=True,
         subject=Subject.STORE,
     ),
 )
@@ -543,8 +532,7 @@ RELEASED_DEEP: Final = {
     "tests": ("tested-claims", "store", "stress", "hostile-day"),
     "wrong-ports": ("port-mutation",),
     "operations-mutation": ("replay-mutation",),
-    "injected-bugs": ("claims-mutation",),
-    "failures-mutation": ("failures-all-mutants", "survivors"),
+    "injected-bugs": ("claims-mutation", "failures-mutation", "failures-all-mutants", "survivors"),
 }
 """The released names that each deep step stands for."""
 

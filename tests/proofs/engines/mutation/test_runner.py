@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-import mutate_store
+import mutant_tests
 from hammer2_cluster.upstream import cluster_check
 from hammer2_proofs.engines.mutation import runner
 from hammer2_proofs.engines.mutation.runner import Draw
@@ -14,7 +14,7 @@ from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
 from hammer2_proofs.support.workers import in_workers
 from hammer2_proofs.upstream.vote import mutation as vote
 
-UNCHANGED = mutate_store.unchanged(cluster_check.__name__)
+UNCHANGED = mutant_tests.unchanged(cluster_check.__name__)
 
 
 @pytest.mark.slow
@@ -54,9 +54,9 @@ def test_a_looping_mutant_of_the_vote_times_out(monkeypatch):
 )
 def test_only_a_failed_test_kills_a_mutant_of_the_store(body, outcome, tmp_path, monkeypatch):
     (tmp_path / "test_it.py").write_text(f"import os, time\ndef test_it():\n    {body}\n")
-    monkeypatch.setattr(mutate_store, "ROOT", tmp_path)
-    monkeypatch.setattr(mutate_store, "TEST_SECONDS", 0.2 if outcome is Outcome.TIMED_OUT else 100)
-    assert mutate_store.judge(UNCHANGED, ["test_it.py"]).outcome is outcome
+    monkeypatch.setattr(mutant_tests, "ROOT", tmp_path)
+    monkeypatch.setattr(mutant_tests, "TEST_SECONDS", 0.2 if outcome is Outcome.TIMED_OUT else 100)
+    assert mutant_tests.judge(UNCHANGED, ["test_it.py"]).outcome is outcome
 
 
 def killed_at_one(number):

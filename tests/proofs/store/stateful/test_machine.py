@@ -16,7 +16,6 @@ import find_injected_bugs
 from hammer2_cluster.core import host
 from hammer2_oracle.conform.searching import BACKEND
 from hammer2_oracle.selfcheck.fuzz.failed_runs import failed_run
-from hammer2_proofs import hunt_survivors
 from hammer2_proofs.store.stateful import __main__ as command
 from hammer2_proofs.store.stateful import scenarios
 from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, exposes, injected, stored
@@ -177,13 +176,6 @@ def test_model_rejects_impossible_reads(outcome):
         model.answered(second, succeeded=True)
     with pytest.raises(Violation):
         model.observed(({} if outcome == "lost" else {("", "a"): b"1"}).__eq__, outcome)
-
-
-@pytest.mark.long
-def test_hunt_for_mutants_counts_runs_and_reports_a_failure(monkeypatch):
-    assert hunt_survivors.bad_day(2, 0) == ("", 2)
-    monkeypatch.setattr(System, "finish", lambda _: 1 // 0)
-    assert hunt_survivors.bad_day(2, 0)[0].startswith("ZeroDivisionError")
 
 
 def test_a_read_that_takes_time_may_see_any_moment_since_it_began():

@@ -1,4 +1,4 @@
-"""Mutants that survived the tests, stored in data/survivors.json so that they can be recreated.
+"""Released names that no check uses: store mutants that survived the tests in a file, and recreate them.
 
 A survivor shows either a gap in the tests or a change without an observable effect; ``reason`` explains the latter.
 Only the changed lines are stored. ``made_again`` generates the mutants of the present source, and picks those that make
