@@ -135,13 +135,13 @@ def prove(  # noqa: PLR0913 - one parameter per option
     verbose: bool = False,
     **port: Any,  # noqa: ANN401 - the options of --source
 ) -> ExitStatus:
-    """Prove all obligations, or those whose names contain a NAME, and state each result in a sentence.
+    """Run all proofs, or those whose names contain a NAME, and state each result in a sentence.
 
-    Properties are proved with the repairs that --semantics selects, but those of the operations (operation-votes)
-    only with repaired-2 or repaired-3. Those of the marks (node-marks) need --semantics repaired-3. The remaining
-    obligations cover every set of repairs, or name the set that they cover. Each result is proved, refuted (with a
-    counterexample that was executed), vacuous (its assumptions are contradictory) or undecided. A lemma is proved,
-    but is only one step.
+    An obligation is one goal for a solver, and its name begins with that of its group. --semantics selects the repairs
+    for the group properties. The group operation-votes needs repaired-2 or repaired-3, and node-marks needs repaired-3.
+    The other groups hold for every set of repairs, or use a fixed one. If a proof has used other repairs than the
+    selected ones, the last line says so. Each result is proved, refuted (with a counterexample that was executed),
+    vacuous (its assumptions are contradictory) or undecided. A lemma is proved, but is only one step.
 
     --decision check proves the vote for 0 to 8 slots. --decision collect explores all interleavings within bounds.
 

@@ -21,7 +21,7 @@ import click
 
 from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
-from hammer2_oracle.cli.reports.prove_statements import FAMILIES, Statement, scope, statement_of
+from hammer2_oracle.cli.reports.prove_statements import FAMILIES, TERMS, Statement, scope, statement_of
 from hammer2_oracle.terminal.options import complain, semantics_name
 from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
@@ -155,6 +155,7 @@ class _Statements(_Questions):
         self._semantics = semantics
         self._other_repairs = _other_repairs([obligation for obligation, _ in to_ask], semantics)
         self._family = ""
+        self._unexplained = dict(TERMS)
         self._parts: dict[str, list[Statement]] = defaultdict(list)
         self._answers: dict[str, Counter[Answer]] = defaultdict(Counter)
         for obligation, _ in to_ask:
@@ -179,23 +180,27 @@ class _Statements(_Questions):
     def last_line(self, tally: Tally, restrictions: Sequence[Restriction]) -> str:
         """Return the counts, whose form up to the first comma is released, and the restrictions of the whole run."""
         counts = tally.sentence.rpartition(", ")[0]
-        chosen = ["only the named proofs"] * bool(self._names)
+        chosen = ["only the proofs that you named were run"] * bool(self._names)
         if self._other_repairs:
             used = [f"the {family} proofs use {repairs}" for family, repairs in self._other_repairs.items()]
             chosen.append(f"instead of --semantics {spelled(semantics_name(self._semantics))}, {listed(used)}")
-        chosen += [str(each) for each in restrictions if each.what == ONE_SOLVER or each == ONLY_THE_REFERENCE]
-        return "; ".join([f"{counts}, counted in solver queries", *chosen])
+        chosen += [str(each) for each in restrictions if each.what == ONE_SOLVER]
+        return "; ".join([f"{counts}, counting solver queries", *chosen, "this checks the reference, not your code"])
 
     def _enter(self, family: str) -> None:
-        """Print the limits of what the last family has proved, and the subject of the next one."""
+        """Print the limits and the new terms of the last family, and the subject of the next one."""
         if family == self._family:
             return
         passed = {statement_of(result.name).family for result in self._shown if result.status is Answer.PROVED}
         limits = FAMILIES[self._family].limits if self._family in passed & FAMILIES.keys() else ""
         if limits and self._family == OPERATION_VOTES and self._semantics == REPAIRED_3:
-            limits += f" What repaired-3 adds is only tested: {ONLY_TESTED}."
-        for line in wrap(limits, WIDTH, break_on_hyphens=False):
-            self.screen.line(line, "dim")
+            limits += f" A lemma shows that repaired-3 votes alike. Its other changes are only tested: {ONLY_TESTED}."
+        shown = [" ".join([*self._headline(result), result.detail]) for result in self._shown]
+        text = re.sub(" +", " ", "\n".join([*shown, limits]))
+        terms = [self._unexplained.pop(term) for term in [*self._unexplained] if re.search(term, text, re.MULTILINE)]
+        for label, note in ("limits", limits), ("terms", " ".join(terms)):
+            for line in _labelled(label, note) if note else []:
+                self.screen.line(line, "dim")
         if family in FAMILIES:
             self.screen.line(FAMILIES[family].subject.format(spelled(semantics_name(self._semantics))), "bold")
         self._family = family
@@ -207,7 +212,7 @@ class _Statements(_Questions):
             parts = self._parts[_key(statement)]
             where = scope(parts)
             if not all(map(self._is_asked_in_full, parts)):
-                answer, sentence = "lemma", f"Only some steps of the proof of this: {sentence}"
+                answer, sentence = "lemma", f"Only a part of the proof was run for this statement: {sentence}"
             elif statement.is_lemma:
                 answer = "lemma"
         else:
@@ -215,11 +220,14 @@ class _Statements(_Questions):
             where = scope([statement._replace(size="") if result.status is Answer.REFUTED else statement])
             if step := result.name.removeprefix(statement.shared).lstrip(", "):
                 where = ", ".join(filter(None, [where, f'at the step "{step}"']))
-        text = f"{answer:<{VERDICT_WIDTH}}{sentence}" + (f" ({where})" if where else "")
-        return wrap(text, WIDTH, subsequent_indent=" " * VERDICT_WIDTH, break_on_hyphens=False)
+        return _labelled(answer, f"{sentence} ({where})" if where else sentence)
 
     def _is_asked_in_full(self, part: Statement) -> bool:
         return not self._names or any(selects(text, part.shared) for text in self._names)
+
+
+def _labelled(label: str, text: str) -> list[str]:
+    return wrap(f"{label:<{VERDICT_WIDTH}}{text}", WIDTH, subsequent_indent=" " * VERDICT_WIDTH, break_on_hyphens=False)
 
 
 def _key(statement: Statement) -> str:

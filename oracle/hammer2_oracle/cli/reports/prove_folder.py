@@ -72,12 +72,12 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
     theorems = proof.theorems(most)
     _show_functions(screen, theorems)
     if not_proved:
-        for line in wrap(f"Not proved: {', '.join(not_proved)}", WIDTH, subsequent_indent="    "):
+        for line in wrap(f"No proof covers this code: {', '.join(not_proved)}", WIDTH, subsequent_indent="    "):
             screen.line(line)
         step = [python(), "-m", "hammer2_oracle.selfcheck.verify.plain_port", from_here(str(folder))]
-        screen.line(f"Test those with: {' '.join(map(quoted, step))}")
-    verdict = f"{len(theorems)} theorems on the votes and the marks proved for up to {counted(most, 'slot')}"
-    verdict += f", {seconds:.0f} CPU-seconds"
+        screen.line(f"Test it with: {' '.join(map(quoted, step))}")
+    verdict = f"{len(theorems)} theorems proved for up to {counted(most, 'node')}, on voting and on marking stale nodes"
+    verdict += f", with --semantics repaired-3, {seconds:.0f} CPU-seconds"
     screen.line("; ".join([verdict, *map(str, restrictions)]), "bold green")
     return status
 
@@ -85,9 +85,9 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
 def _show_functions(screen: Screen, theorems: list[Answer]) -> None:
     contracts = Counter(answer.function for answer in theorems if answer.kind is not Kind.REFERENCE)
     for function in dict.fromkeys(answer.function for answer in theorems):
-        kept = f"keeps its {counted(contracts[function], 'contract')}, and " if function in contracts else ""
-        screen.line(f"proved    {function} {kept}equals the reference")
-    screen.line("proved    no contract is weaker than that of the plain port")
+        kept = f"satisfies its {counted(contracts[function], 'contract')}, and " if function in contracts else ""
+        screen.line(f"proved    {function} {kept}behaves exactly like the reference")
+    screen.line("proved    no contract (icontract decorator) is weaker than its original in examples/repaired")
 
 
 def _as_json(answer: Answer) -> dict[str, Any]:

@@ -18,6 +18,8 @@ from hammer2_spec.original.decision import master_count
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of, sentence_of
 from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes import properties as of_operations
+from hammer2_spec.replication.protocol.inductive import CONSEQUENCES
+from hammer2_spec.transition_system import stable_name
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 
@@ -30,47 +32,69 @@ class Family(NamedTuple):
     """What its results assume or leave out. ``NOT_PROVED`` says the same with the names of the families."""
 
 
-_CODE_IS_ASSUMED: Final = "Assumed here, and proved separately: the code of resolve equals this specification"
+_ASSUMED: Final = "This assumes what other proofs show: the code equals this specification, some facts about sets hold"
+_BY_PARTS: Final = "The proof of each function assumes the results for the functions that it calls"
 FAMILIES: Final = {
-    "equivalence": Family(
-        "The code of resolve, with any set of repairs",
-        "The result for a part assumes those for the parts that it calls.",
-    ),
+    "equivalence": Family("The code of the quorum decision (resolve), with any set of repairs", f"{_BY_PARTS}."),
     "induction": Family(
         "A second specification of resolve, which is written for any number of nodes, with any set of repairs",
-        "The result for a part assumes those for the parts that it calls, and the other lemmas of this induction.",
+        f"{_BY_PARTS}, and the other steps of this induction.",
     ),
-    "counting": Family("The laws of counting that the proofs of resolve use"),
-    "sizes": Family("Lemmas that extend the properties of resolve to smaller clusters"),
-    "completeness": Family("The properties of resolve, taken together"),
+    "counting": Family("Facts about the sizes of sets, which the other proofs use to count votes"),
+    "sizes": Family(f"Steps that extend the properties of resolve from {MAXCLUSTER} nodes to smaller clusters"),
+    "completeness": Family("Whether the properties of the quorum decision (resolve) leave anything open"),
     "properties": Family(
-        "The specification of resolve, with --semantics {}",
-        f"{_CODE_IS_ASSUMED}, the laws of counting hold, and 1 to {MAXCLUSTER - 1} nodes follow from {MAXCLUSTER}.",
+        "The specification of the quorum decision (resolve), with --semantics {}",
+        f"{_ASSUMED}, and a result for {MAXCLUSTER} nodes also holds for 1 to {MAXCLUSTER - 1}.",
     ),
     "master-count": Family(
-        "The specification of resolve where a PFS counts too few masters, with --semantics repaired-2",
-        f"{_CODE_IS_ASSUMED}, and the laws of counting hold.",
+        "The specification of resolve if the stored number of masters is too low, with --semantics repaired-2",
+        f"{_ASSUMED}.",
     ),
     "operation-votes": Family(
-        f"The votes of the operations, on 1 to {MAXCLUSTER} nodes, with --semantics repaired-2",
-        "The properties assume the lemmas on votes. They are proved of outlines of the operations; that the real "
-        "operations follow those is only tested, by `verify votes`.",
+        f"How each operation votes on the answers of 1 to {MAXCLUSTER} nodes, with --semantics repaired-2",
+        "These results assume the lemmas of this group. They are proved of short models of the operations, which call "
+        "the real voting code. That the real operations follow these models is only tested, by `verify votes`.",
     ),
     "node-marks": Family(
-        f"The marks on nodes that lack a write, on up to {MAXCLUSTER} nodes, with --semantics {{}}",
-        "Each result assumes that the unmarked nodes were alike and up to date before the event. The rule, to_mark, "
-        f"is the real code. Only modelled are {ONLY_MODELLED}.",
+        f"How the nodes that lack a write are marked, on up to {MAXCLUSTER} nodes, with --semantics {{}}",
+        "Each result assumes that the unmarked nodes were alike and up to date before the event. The function that "
+        f"picks the nodes to mark, to_mark, is the real code. The proof uses only a model of {ONLY_MODELLED}.",
     ),
     "protocol": Family(
-        f"The store's protocol, with {protocol.MASTERS} masters, {protocol.CLIENTS} clients and no lost disk",
-        f"Not proved, but only explored within bounds: {'; '.join(protocol.ONLY_EXPLORED)}.",
+        f"The store's protocol, modelled with {protocol.MASTERS} masters, {protocol.CLIENTS} clients and no lost disk",
+        f"These are not proved, but only checked by a bounded search: {'; '.join(protocol.ONLY_EXPLORED)}.",
     ),
     "check": Family(
-        "The reference for upstream's cluster_check, with --semantics {}",
-        "The properties assume that a call has a PFS, that its flag CHECK_NULL is truthful, and that no node returns "
-        "one of the vote's own error codes.",
+        "The Python version of cluster_check, DragonFly's vote of 2020, with --semantics {}",
+        "These results assume that the cluster has a PFS, that the caller sets CHECK_NULL (end of the scan) exactly "
+        "if no node has a key, and that no node returns one of the vote's own error codes.",
     ),
 }
+TERMS: Final = {
+    "^lemma": "A lemma is proved, but is only one step of a larger proof.",
+    "^vacuous": "Vacuous means that the assumptions contradict each other, so nothing is proved.",
+    "focus before": "Each node is shown as role:tid or role:tid/error, and ^ points at the focus.",
+    "focus|selected": "The focus is the copy that is selected for reading.",
+    r"\btids?\b|focus before": "A tid (transaction id) is the version of a copy.",
+    "slave": "A slave holds a copy, but only masters vote.",
+    "PFS|nmasters": "A PFS is a replicated filesystem, and (pfs_)nmasters is its stored number of masters.",
+    r"\b(chain|member|slot)s?\b": "Each node has a slot in the cluster, which holds its copy (a chain, or member).",
+    r"\bviews?\b": "A view is the cluster as one client sees it.",
+    r"\bsoft\b|SOFT": "A soft master or soft slave is a local copy that is read (RDSOFT) or written without a quorum.",
+    r"\b[Hh]ard\b|HARD": "Hard access, to read (RDHARD) or write (WRHARD), is that of a quorum or a super-root.",
+    r"super-root|\b[Hh]ard\b|HARD|trusted|alone": "A super-root is the top directory of one disk, and needs no quorum.",
+    "SYNCED": "The flags MSYNCED and SSYNCED report that the masters, or the slaves, are in sync.",
+    r"\bsound\b": "A sound node has answered without an error.",
+    r"\blate\b": "A late node has not answered yet.",
+    "trusted|decides alone": "A soft member or super-root decides alone. It is trusted if it has no error, and so is "
+    "an error-free master or slave at the quorum's tid.",
+    "FEMOD|INVALID": "A client may modify a copy that has the flag FEMOD, and must not use one that has INVALID.",
+    "session": "A session is a client's right to write, which a majority of the masters has granted.",
+    "in parts": "A read in parts collects its answers one by one. A write is known once acknowledged or read.",
+    r"\bC\d\d\b": "A number such as C34 names a claim in HAMMER2's comments; see docs/reference/claims.md.",
+}
+"""The explanation of each term, by a pattern that finds it in the output."""
 
 
 class Statement(NamedTuple):
@@ -88,29 +112,30 @@ class Statement(NamedTuple):
 
 
 _PARTS: Final = {
-    "configured_masters": "the count of masters",
-    "votes_for": "the count of votes for a tid",
-    "votes_at": "the count of votes for a tid",
-    "quorum": "the search for a quorum",
-    "choose": "the choice of the focus",
+    "configured_masters": "counting the masters",
+    "votes_for": "counting the votes for a tid",
+    "votes_at": "counting the votes for a tid",
+    "quorum": "finding a quorum",
+    "choose": "choosing the focus",
     "resolve": "resolve",
-    "resolve uncut": "resolve, with all parts in one piece,",
+    "resolve uncut": "resolve and all the functions that it calls, taken as a whole,",
 }
 
 
 def _sentences() -> Iterator[tuple[str, str]]:
     for prop in (*PROPERTIES, *master_count.INTERSECTION):
         hypothesis = hypothesis_of(prop)
-        yield prop.name, f"{prop.sentence} Given: {hypothesis}" if hypothesis else prop.sentence
+        yield prop.name, f"{prop.sentence} Assumption: {hypothesis}" if hypothesis else prop.sentence
     for each in (*of_operations.PROPERTIES, *marks.PROPERTIES, *lemmas.LEMMAS, lemmas.FOR_REPAIRED_3):
         yield each.holds.__name__, sentence_of(each.holds)
 
 
 _OF_THE_ORIGINAL: Final = dict(_sentences())
+_OF_THE_PROTOCOL: Final = {stable_name(holds): sentence_of(holds) for holds in CONSEQUENCES}
 _OF_CHECK: Final = {
     **{name: sentence_of(holds) for name, holds in evaluation.PROPERTIES["check"].items()},
     NEVER_RAISES: "No call raises an exception.",
-    COUNTING: "The count of votes obeys the laws that these proofs use.",
+    COUNTING: "The facts that these proofs use to count votes are true.",
 }
 
 
@@ -126,28 +151,30 @@ class _Form(NamedTuple):
 _SIZE: Final = r"(?P<size>\d+|any) (?:slot|member)s?"
 _WHAT: Final = r"(?P<what>[\w ]+)"
 _FORMS: Final = (
-    _Form(rf"equivalence: {_WHAT}, {_SIZE}", "The code of {} equals its specification.", _PARTS),
+    _Form(rf"equivalence: {_WHAT}, {_SIZE}", "The code for {} equals its specification.", _PARTS),
     _Form(r"induction: specification", "The second specification allows only one result.", is_lemma=True),
-    _Form(rf"induction: specified {_WHAT}, {_SIZE}", "The first specification of {} meets the second.", _PARTS),
-    _Form(rf"induction: {_WHAT}, {_SIZE}", "The code of {} meets the second specification.", _PARTS),
-    _Form(r"counting: (?P<what>.*)", "{}."),
+    _Form(rf"induction: specified {_WHAT}, {_SIZE}", "The first specification for {} satisfies the second.", _PARTS),
+    _Form(rf"induction: {_WHAT}, {_SIZE}", "The code for {} satisfies the second specification.", _PARTS),
+    _Form(r"counting: a set is.*", "A size is never negative, and is at least 1 exactly if the set has an element."),
+    _Form(r"counting: a part is.*", "A subset has at most as many elements as the whole set."),
+    _Form(r"counting: parts that.*", "Two subsets overlap if their sizes add up to more than that of the whole set."),
     _Form(
         rf"sizes: {_WHAT}: {_SIZE}.*",
-        'An added empty slot does not affect whether "{}" holds.',
+        'Adding an empty slot does not change whether the property "{}" holds.',
         {prop.name: prop.name.replace("_", " ") for prop in PROPERTIES},
         is_lemma=True,
     ),
     _Form(
         rf"completeness: {_SIZE}",
-        "The properties allow only one result, but for the choice of a focus among equal nodes.",
+        "The properties allow only one result, except that any of several equal nodes may be the focus.",
     ),
-    _Form(rf"master-count: repaired-2 .*, {_SIZE}", "The count is raised, and the decision is then that of repaired."),
+    _Form(rf"master-count: repaired-2 .*, {_SIZE}", "That number is raised, and the decision is then as in repaired."),
     _Form(rf"(?:properties|master-count): {_WHAT}, \S+: {_SIZE}", "{}", _OF_THE_ORIGINAL),
     _Form(rf"properties: {_WHAT}, \S+(?=: )", "{}", _OF_THE_ORIGINAL),
     _Form(rf"operation-votes: lemma: {_WHAT}(?:, {_SIZE})?", "{}", _OF_THE_ORIGINAL, is_lemma=True),
     _Form(rf"(?:operation-votes|node-marks): (?P<occasion>[\w ,]+): {_WHAT}", "{}", _OF_THE_ORIGINAL),
-    _Form(r"protocol: so that (?P<what>.*)", "The invariants imply that {}."),
-    _Form(r"protocol", "The invariants on the status of nodes hold at the start, and every action keeps them."),
+    _Form(r"protocol: so that (?P<what>.*)", "The invariants imply this: {}", _OF_THE_PROTOCOL),
+    _Form(r"protocol", "The invariants about the status of each node hold at the start, and after every step."),
     _Form(rf"check: {_WHAT}, {_SIZE}", "{}", _OF_CHECK),
 )
 

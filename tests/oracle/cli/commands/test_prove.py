@@ -489,6 +489,13 @@ def test_a_statement_with_one_failed_step_is_not_proved(kinds, monkeypatch):
     assert f'"{failure} step"' in " ".join(result.stdout.split())
 
 
+def test_a_term_is_explained_once_and_only_if_the_output_has_it(monkeypatch):
+    families = dict.fromkeys(["made", "other"], lambda *_: iter([KINDS["true"]]))
+    monkeypatch.setattr(proving, "FAMILIES", families)
+    monkeypatch.setattr("hammer2_oracle.cli.reports.prove.TERMS", {"true": "USED", "absent": "SPARE"})
+    assert [run().stdout.count(word) for word in ("USED", "SPARE")] == [1, 0]
+
+
 @pytest.mark.slow
 def test_every_obligation_has_a_sentence_and_every_family_its_limits():
     for obligation in (*proving.obligations((), REPAIRED_3, lift=False), *named((), UPSTREAM, lift=False)):
