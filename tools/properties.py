@@ -7,8 +7,6 @@ from typing import Final
 from hammer2_cluster.core.enforcement import Kind
 from hammer2_cluster.original.contracts import descriptions
 from hammer2_cluster.reference.operations import OPERATIONS
-from hammer2_oracle.findings import observed, sync
-from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.selfcheck.verify.steps import ORIGINAL_RECORDINGS
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
@@ -117,15 +115,19 @@ def pages() -> dict[Path, str]:
     counts: dict[str, object] = {
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
         r"\d+(?= further properties\]\(docs/reference/properties)": len(votes_properties.PROPERTIES),
-        r"\d+ of the \d+(?= contracts at run time)": contracts_at_run_time(),
         r"[\d,]+(?=\srecorded\scalls)": f"{ORIGINAL_RECORDINGS:,}",
         r"\d+(?= defects\]\(docs/reference/findings/)": len(FINDINGS),
-        r"\d+(?= defects\]\(docs/reference/sync-findings)": len(entries(sync.KIND, observed.KIND)),
     }
     readme = ROOT / "README.md"
     vote = PAGE.with_name("vote-findings.md")
     table = r"(?<=\| repaired \| findings \|\n\|---\|---\|---\|---\|\n)(\|.*\n)+"
-    return {PAGE: page(), readme: replaced(readme, counts), vote: replaced(vote, {table: rows})}
+    cluster = PAGE.with_name("reference-cluster.md")
+    return {
+        PAGE: page(),
+        readme: replaced(readme, counts),
+        vote: replaced(vote, {table: rows}),
+        cluster: replaced(cluster, {r"\d+ of the \d+(?= contracts at run time)": contracts_at_run_time()}),
+    }
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import subprocess
 import sys
 import textwrap
@@ -45,9 +46,22 @@ def test_examples_print_the_documented_output(name: str, commands: int, tmp_path
         assert finished.stderr == ""
 
 
-def test_the_readme_shows_the_counterexample_as_resolve_prints_it() -> None:
-    [(command, output)] = examples(ROOT / "README.md")
-    assert CliRunner().invoke(main, command.split()[1:]).stdout.rstrip() == output
+@pytest.mark.slow
+def test_the_readme_quotes_the_plain_port_and_the_refutation_of_its_edit(tmp_path, monkeypatch) -> None:
+    blocks = re.findall(r"(?s)```(?:sh|text|python)\n(.*?)```", (ROOT / "README.md").read_text())
+    vote, theorem, commands, refutation, rules = blocks
+    example = shutil.copytree(ROOT / "examples/repaired", tmp_path / "examples/repaired")
+    assert textwrap.indent(vote, "    ") in (example / "vote.py").read_text()
+    assert theorem in (example / "theorems.py").read_text()
+    for rule in rules.split("\n\n"):
+        assert textwrap.indent(rule, "    ") in (example / "test_machine.py").read_text()
+
+    monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
+    _activation, edit_and_proof = commands.split("\n", 1)
+    finished = subprocess.run(
+        ["/bin/sh", "-c", edit_and_proof], cwd=tmp_path, capture_output=True, text=True, check=False
+    )
+    assert (finished.returncode, finished.stdout[: len(refutation)]) == (1, refutation)
 
 
 def test_every_json_key_is_documented() -> None:

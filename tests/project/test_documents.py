@@ -55,7 +55,6 @@ def test_all_links_resolve(document: Path) -> None:
 @pytest.mark.parametrize(
     "page",
     [
-        "README.md",
         "docs/how-to/use-a-cluster-from-python.md",
         "docs/how-to/work-offline.md",
         "docs/reference/reference-cluster.md",
