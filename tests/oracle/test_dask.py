@@ -21,6 +21,7 @@ from hammer2_proofs.engines.explorer import calibration
 from hammer2_proofs.engines.explorer.dask_workers import DaskWorkers
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.support import dask_cluster
+from tests.support.optional_packages import needs_packages
 from tests.support.paths import ROOT
 from tests.support.waiting import wait_until
 
@@ -62,6 +63,7 @@ class Dask(ExitStack):
 
 @pytest.fixture
 def dask(tmp_path):
+    needs_packages("distributed")
     with Dask(tmp_path) as cluster:
         _, cluster.address = cluster.start("scheduler", "--port", "0", ready="Scheduler at:")
         cluster.add_worker()
@@ -71,6 +73,7 @@ def dask(tmp_path):
 
 @pytest.mark.long
 def test_results_equal_local_ones(dask):
+    needs_packages("llvmlite")
     line = "explore calibration --tids 3 --json"
     remote = json.loads(dask.run(line).stdout)
     local = json.loads(CliRunner().invoke(main, line).stdout)
@@ -95,6 +98,7 @@ def explore_and_kill(cluster, pid):
 
 
 def test_a_search_that_loses_a_worker_has_no_result(dask):
+    needs_packages("llvmlite")
     dask.call(explore_and_kill, dask.workers[1].pid)
 
 
@@ -113,6 +117,7 @@ def test_a_step_is_retried_on_another_worker_and_undecided_without_one(dask):
 
 @pytest.mark.long
 def test_a_worker_with_other_code_is_named(dask, tmp_path):
+    needs_packages("llvmlite")
     other = shutil.copytree(ROOT / "spec", tmp_path / "other")
     (other / "hammer2_spec" / "original" / "decision" / "resolve.py").write_text("")
     dask.add_worker(PYTHONPATH=str(other))
@@ -123,6 +128,7 @@ def test_a_worker_with_other_code_is_named(dask, tmp_path):
 
 @pytest.mark.long
 def test_an_unreachable_scheduler_gets_one_line(tmp_path):
+    needs_packages("distributed")
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
         dask = Dask(tmp_path)

@@ -19,6 +19,7 @@ from hammer2_oracle.history import History
 from hammer2_oracle.terminal.restrictions import Gap, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_spec import SEED
+from tests.support.optional_packages import needs_packages
 from tests.support.paths import PORTS
 
 VOTES = ("--decision", "check", "--slots", "1", "--examples", "0")
@@ -219,6 +220,7 @@ def test_an_option_that_went_to_the_port_is_named(words):
 
 @pytest.mark.slow
 def test_a_failed_start_leaves_no_earlier_report():
+    needs_packages("llvmlite")  # for the step locking
     reports = ("--junit", "report.xml", "--html", "report.html")
     write_history("history.jsonl", 0, 1)
     for passing, failing in [

@@ -17,6 +17,7 @@ import pytest
 from hammer2_oracle.cli import COMMANDS
 from hammer2_oracle.cli.commands.harness import FILES as HARNESSES
 from tests.project.test_packaging import PACKAGES
+from tests.support.optional_packages import needs_packages
 from tests.support.paths import PORTS, ROOT
 from tests.support.sharing import made_once
 
@@ -174,6 +175,8 @@ def test_the_plain_port_is_verified_without_a_checkout(built, python):
 @pytest.mark.long
 @pytest.mark.parametrize("line", [*COMPILED, "vectors --out v"])
 def test_the_other_commands_work_without_a_cache(python, line):
+    if line in COMPILED:
+        needs_packages(COMPILED[line])
     done = python(f"-m hammer2_oracle {line}")
     assert done.returncode == 0, done.stderr
 

@@ -26,6 +26,12 @@ def test_import():
 def test_search():
     assert not missing("absent")
 
+def test_failure_after_a_fallback():
+    try:
+        import absent
+    except ModuleNotFoundError:
+        assert False
+
 def test_declaration():
     needs_packages("absent")
 
@@ -51,8 +57,6 @@ def test_only_the_lack_of_an_optional_package_skips_a_test(tmp_path, monkeypatch
     cases = ET.parse(tmp_path / "report.xml").iter("testcase")  # noqa: S314 - our own file
     outcomes = {case.get("name"): case[0] for case in cases}
     skipped = {name for name, outcome in outcomes.items() if outcome.tag == "skipped"}
-    assert len(outcomes) == 7
-    assert skipped == (
-        set() if is_required else {"test_module", "test_declared", "test_import", "test_search", "test_declaration"}
-    )
+    assert len(outcomes) == 8
+    assert skipped == (set() if is_required else {"test_module", "test_declared", "test_import", "test_declaration"})
     assert all("absent-package" in outcomes[name].text for name in skipped)

@@ -17,6 +17,7 @@ from hammer2_oracle.selfcheck.verify.refutation import first_refutation
 from hammer2_oracle.selfcheck.verify.steps import STEPS, named
 from hammer2_oracle.selfcheck.verify.subjects import steps_for
 from hammer2_proofs.engines.mutation.injection import edited_text, read_bugs
+from tests.support.optional_packages import needs_packages
 from tests.support.paths import ROOT
 
 BUGS = read_bugs(Path(__file__).with_name("step_bugs.toml"))
@@ -61,6 +62,7 @@ def run(copy: Path, command: str) -> tuple[int, str]:
 @pytest.mark.parametrize("step", BUGS)
 def test_an_injected_bug_fails_its_step(copy: Path, step: str) -> None:
     """`make verify-all` shows that the step passes without the bug."""
+    needs_packages(*named(step, STEPS).needs, *(["pysat"] if step == "c-example" else []))
     bug = BUGS[step]
     file = copy / bug.edits[0].file.relative_to(ROOT)
     text = file.read_text(encoding="utf-8")

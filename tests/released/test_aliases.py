@@ -13,6 +13,7 @@ from hammer2_oracle.selfcheck.verify.evidence import every_source
 from hammer2_proofs.support.paths import PACKAGES
 from hammer2_proofs.support.source_hash import syntax_of
 from hammer2_spec._compat import ALIASES, RENAMED, SPLIT
+from tests.support.optional_packages import needs_packages
 
 
 @pytest.mark.slow
@@ -63,6 +64,7 @@ def test_our_own_code_uses_no_old_path():
 
 @pytest.mark.slow
 def test_an_old_module_can_be_imported_from_its_old_package():
+    needs_packages("llvmlite", "numba", "pysat")
     imports = [f"from {old.rpartition('.')[0]} import {old.rpartition('.')[2]}" for old in ALIASES]
     imports += [
         f"from hammer2_oracle.{statement}"

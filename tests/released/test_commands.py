@@ -11,11 +11,14 @@ import pytest
 
 from hammer2_oracle.cli import main
 from tests.released.parsing import Accepted, stop_before_the_work
+from tests.support.optional_packages import needs_packages
 from tests.support.paths import ROOT
 
 LINES = Path(__file__).with_name("commands.txt").read_text(encoding="utf-8").splitlines()
 WITHOUT_CLICK = ("tests.project.test_check_lists", "tools/properties.py", "tools/store_findings.py")
 """These take no arguments, and would do their work."""
+NEEDS = {"hammer2_oracle.selfcheck.fuzz.ports": ["pysat"], "hammer2_proofs.bulk": ["numba"]}
+"""The optional packages that a module imports."""
 
 
 def commands_of(program):
@@ -49,6 +52,7 @@ def test_the_command_line_accepts(command, monkeypatch):
 @pytest.mark.parametrize("command", commands_of("python"))
 def test_the_module_or_script_accepts(command):
     _, *words = shlex.split(command)
+    needs_packages(*(package for word in words for package in NEEDS.get(word, ())))
     if words[-1] in WITHOUT_CLICK:
         file = find_spec(words[-1]).origin if words[0] == "-m" else ROOT / words[-1]
         last_statement = ast.parse(Path(file).read_text(encoding="utf-8")).body[-1]

@@ -1,12 +1,12 @@
 """A pytest plugin that skips the tests which need an optional package that is not installed.
 
-A test needs no mark: it is skipped if it fails after it has looked for such a package, directly or not. One that only
-sees another process fail calls ``needs_packages``. With REQUIRE_TOOLS set, nothing is skipped.
+A test is skipped if it fails with the ModuleNotFoundError of such a package. One that would fail in another way, as
+when a command reports the package or a subprocess imports it, calls ``needs_packages``. With REQUIRE_TOOLS set, nothing
+is skipped.
 """
 
 import os
-import sys
-from collections.abc import Generator, Sequence
+from collections.abc import Generator
 from typing import Final
 
 import pytest
@@ -49,34 +49,12 @@ def _reason(module: str) -> str:
     return f"needs the optional package {PACKAGES[module]}, which is not installed"
 
 
-class _Misses:
-    """The last finder of modules, which is asked only for those that the others have not found."""
-
-    def __init__(self) -> None:
-        self.modules: list[str] = []
-
-    def find_spec(self, name: str, *_: object) -> None:
-        self.modules.append(name)
-
-
-_MISSES: Final = _Misses()
-
-
-def pytest_configure() -> None:
-    sys.meta_path.append(_MISSES)
-
-
-def pytest_runtest_logstart() -> None:
-    _MISSES.modules.clear()
-
-
-def _reason_to_skip(error: BaseException | None, looked_for: Sequence[str] = ()) -> str:
-    """Return a reason if a missing optional package has caused the error, or was looked for before it."""
+def _reason_to_skip(error: BaseException | None) -> str:
+    """Return a reason if the import of a missing optional package has caused the error."""
     while error is not None and not isinstance(error, ModuleNotFoundError):
         error = error.__cause__
-    modules = [(error.name or "").partition(".")[0]] if error else looked_for
-    absent = missing(*(module for module in modules if module in PACKAGES))
-    return _reason(absent[0]) if absent and not os.environ.get("REQUIRE_TOOLS") else ""
+    module = (error.name or "").partition(".")[0] if error else ""
+    return _reason(module) if module in PACKAGES and missing(module) and not os.environ.get("REQUIRE_TOOLS") else ""
 
 
 class _Module(pytest.Module):
@@ -98,7 +76,7 @@ def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    if report.failed and call.excinfo and (reason := _reason_to_skip(call.excinfo.value, _MISSES.modules)):
+    if report.failed and call.excinfo and (reason := _reason_to_skip(call.excinfo.value)):
         report.outcome = "skipped"
         report.longrepr = str(item.path), (item.location[1] or 0) + 1, reason
     return report

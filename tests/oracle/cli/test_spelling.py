@@ -7,6 +7,7 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.terminal.spelling import with_spelled_command
+from tests.support.optional_packages import needs_packages
 
 
 @pytest.mark.parametrize(
@@ -31,6 +32,7 @@ def test_the_arguments_of_a_port_are_not_respelled():
 
 @pytest.mark.slow
 def test_explore_knows_the_original_by_both_names():
+    needs_packages("llvmlite")
     arguments = ["explore", "tree", "--tids", "2", "--depth", "10", "--json", "--semantics"]
     old, new = (CliRunner().invoke(main, [*arguments, name]) for name in ("seed", "original"))
     assert old.exit_code == new.exit_code == 1

@@ -28,6 +28,7 @@ from hammer2_oracle.schemas import text_of
 from hammer2_oracle.terminal.status import Status
 from hammer2_spec.replication.protocol.model import ACTIONS
 from hammer2_spec.replication.protocol.state import MECHANISMS
+from tests.support.optional_packages import needs_packages
 
 CLUSTERS = {
     "one client": Cluster(masters=3, writes=1000, space=True),
@@ -311,6 +312,7 @@ def test_a_malformed_trace_gets_a_one_line_error_with_its_field(
 
 @pytest.mark.slow
 def test_an_exported_counterexample_is_read_by_itf_py_and_check(tmp_path: Path) -> None:
+    needs_packages("llvmlite")
     file = tmp_path / "found.itf.json"
     again = tmp_path / "again.itf.json"
     bounds = ["--masters", "2", "--writes", "1", "--without", "flush_before_ack", "--json", "--itf", str(file)]

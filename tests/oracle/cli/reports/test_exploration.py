@@ -22,6 +22,7 @@ from hammer2_proofs.replication.protocol.models import MODELS, build, parameters
 from hammer2_spec.replication.protocol import notation
 from hammer2_spec.replication.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Model, for_display
+from tests.support.optional_packages import needs_packages
 
 MEDIA = "every majority of intact media yields what was acknowledged"
 READ = "a hard read returns everything acknowledged"
@@ -121,6 +122,7 @@ def test_tid_renumbering_has_its_own_row_so_no_step_lowers_a_tid() -> None:
 
 
 def test_a_trace_that_violates_two_invariants_is_drawn_once_with_both() -> None:
+    needs_packages("llvmlite")
     printed = run_explore("protocol", "--without", "flush-before-ack", "--keep-going", "--depth", "5")
     assert printed.exit_code == 1
     title = for_display(f"violated after 4 steps: {MEDIA}; {READ}")
@@ -135,6 +137,7 @@ def test_only_identical_traces_are_grouped() -> None:
 
 @pytest.mark.slow
 def test_tables_are_not_wrapped_in_a_pipe() -> None:
+    needs_packages("llvmlite")
     printed = run_explore("protocol", "--clients", "2", "--without", "flush-before-ack").stdout
     drawn = [line for line in printed.splitlines() if line.startswith("│")]
     assert {line.count("│") for line in drawn} == {9}
@@ -172,6 +175,7 @@ def header_and_json(options: Sequence[str]) -> tuple[str, dict[str, Any]]:
 @pytest.mark.long
 @pytest.mark.parametrize("model", MODELS)
 def test_every_bound_appears_in_text_and_json(model: str) -> None:
+    needs_packages("llvmlite")
     for options in ([], OTHERS[model]):
         head, output = header_and_json([model, *options])
         bounds = {key: bound.default for key, bound in MODELS[model].bounds.items()}
@@ -200,6 +204,7 @@ def test_every_enabled_switch_is_printed(name: str) -> None:
 
 @pytest.mark.slow
 def test_switches_and_derived_bounds_appear_in_text_json_and_itf(tmp_path: Path) -> None:
+    needs_packages("llvmlite")
     itf = tmp_path / "trace.itf.json"
     options = ["protocol", "--soft-masters", "1", "--with", "operations", "--with", "cold"]
     head, output = header_and_json(options)
@@ -215,6 +220,7 @@ def test_switches_and_derived_bounds_appear_in_text_json_and_itf(tmp_path: Path)
 
 @pytest.mark.slow
 def test_symmetry_without_interchangeable_nodes_prints_a_note() -> None:
+    needs_packages("llvmlite")
     printed = run_explore("tree", "--tids", "1", "--symmetry")
     assert "no two nodes of this tree are alike: --symmetry changes nothing" in printed.stderr
     assert "up to symmetry" not in printed.stdout
@@ -234,12 +240,14 @@ def test_help_gives_the_meaning_range_and_default_of_each_bound() -> None:
 
 @pytest.mark.slow
 def test_a_search_that_stopped_early_does_not_call_a_witness_unreachable() -> None:
+    needs_packages("llvmlite")
     output = run_explore("protocol", "--semantics", "seed", "--verbose").output
     assert re.search(r"all writes are acknowledged +not so far", output)
 
 
 @pytest.mark.slow
 def test_a_pass_fits_a_screen_and_ends_with_its_bounds() -> None:
+    needs_packages("llvmlite")
     lines = run_explore("protocol", "--writes", "1").stdout.splitlines()
     assert len(lines) <= 24
     assert lines[-1].startswith("passed: ")
@@ -248,6 +256,7 @@ def test_a_pass_fits_a_screen_and_ends_with_its_bounds() -> None:
 
 @pytest.mark.slow
 def test_a_check_that_symmetry_leaves_out_is_named_in_the_last_line_and_in_json() -> None:
+    needs_packages("llvmlite")
     options = ["protocol", "--writes=1", "--elections=15", "--with=stay-away", "--progress-property", "--symmetry"]
     shown = run_explore(*options)
     assert (shown.exit_code, shown.stdout.endswith("fair cycles were not checked (--symmetry)\n")) == (0, True)

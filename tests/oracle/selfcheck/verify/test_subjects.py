@@ -25,6 +25,7 @@ def verify(tmp_path, monkeypatch):
     monkeypatch.setattr(evidence, "sources_of_each", lambda commands: ["these"] * len(commands))
     monkeypatch.setattr(evidence, "text_of", lambda _: "this text")
     monkeypatch.setattr(evidence, "file_versions", dict)
+    monkeypatch.setattr("hammer2_oracle.selfcheck.verify.step.missing", lambda *_: [])
     monkeypatch.setattr(process, "run", lambda step, *_: Result(step, ExitStatus.AGREE, "", "", 1, 1, 1, {}))
 
     def run(*arguments):

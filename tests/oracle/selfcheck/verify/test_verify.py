@@ -30,6 +30,7 @@ from hammer2_oracle.selfcheck.verify.process import Stopper
 from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, Result, Step
 from hammer2_oracle.terminal.status import Status
 from hammer2_proofs.support import paths
+from tests.support.optional_packages import needs_packages
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 from tests.support.waiting import wait_until
@@ -481,6 +482,7 @@ recorded-original recorded-real tests votes wrong-ports
 )
 def test_a_name_selects_the_standard_or_the_deep_form_of_a_step(arguments, name, is_deep):
     [step] = (step for step in (known.DEEP_STEPS if is_deep else known.STEPS) if step.name == name)
+    needs_packages(*step.needs)  # the list gives no commands for a step that cannot run
     line, *commands = command("--list", "--verbose", *arguments).stdout.splitlines()
     assert line.startswith(f"{name} ")
     assert [text.strip() for text in commands] == [part.shown for part in step.parts]

@@ -16,6 +16,7 @@ from hammer2_proofs.engines.explorer.trace import Trace
 from hammer2_proofs.replication.protocol.models import build
 from hammer2_spec.replication.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Action, Model, replaced
+from tests.support.optional_packages import needs_packages
 
 STARVED = [
     "protocol",
@@ -69,6 +70,7 @@ def test_reported_cycle_is_closed_fair_and_avoids_the_goal(rule: str) -> None:
 
 @pytest.mark.slow
 def test_cycle_is_drawn_and_exported(tmp_path: Path) -> None:
+    needs_packages("llvmlite")
     itf = tmp_path / "starved.itf.json"
     starved = CliRunner().invoke(explore, [*STARVED, "--without", "exclusive_pass", "--itf", str(itf)])
     assert starved.exit_code == 1

@@ -11,6 +11,7 @@ from hammer2_proofs.replication.protocol import verification
 from hammer2_proofs.replication.protocol.verification import Run, key, progress, protocol, recorded
 from hammer2_spec.replication.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Model
+from tests.support.optional_packages import needs_packages
 
 SMALL = protocol("small", (3, 0, 1), (1, 2, 2), "history")
 RECORDED = protocol("recorded", (3, 0, 1), (2, 2, UNLIMITED))
@@ -18,6 +19,7 @@ LARGER = protocol("larger", (3, 1, 2), (2, 2, 2))
 
 
 def verified(monkeypatch: pytest.MonkeyPatch, run: Run, *options: str) -> Result:
+    needs_packages("llvmlite")
     monkeypatch.setattr(verification, "STANDARD", (run,))
     monkeypatch.setattr(verification, "DEEP", (run,))
     return CliRunner().invoke(verification.main, options)

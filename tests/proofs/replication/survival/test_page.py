@@ -16,6 +16,7 @@ from hammer2_proofs.replication.survival import ablations, induction, invariants
 from hammer2_proofs.replication.survival.small import Reader, Small
 from hammer2_proofs.replication.survival.support import SUPPORT
 from hammer2_spec.replication import survival as page
+from tests.support.optional_packages import needs_packages
 
 SMALL = Small(clients=2, epochs=3, tids=4, writes=2)
 STATE = logic.symbolic("s", page.State)
@@ -110,6 +111,7 @@ def test_every_action_and_invariant_is_in_the_proof():
 
 @pytest.mark.slow
 def test_weakened_guard_prints_a_state_a_step_and_the_invariant(monkeypatch):
+    needs_packages("cvc5")
     monkeypatch.setattr(induction, "ACTIONS", (page.accept,))
     with injected(Edit(f"{page.__name__}:accept", "master.incoming.tid < master.disk.tid", "False")):
         result = CliRunner().invoke(step.main, ["page"])

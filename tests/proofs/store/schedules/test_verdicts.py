@@ -21,6 +21,7 @@ from hammer2_proofs.store.schedules.soundness import Comparison
 from hammer2_proofs.store.schedules.world import Scenario
 from hammer2_spec.original.semantics import REPAIRED_2, repairs_of
 from hammer2_spec.replication.protocol.state import MECHANISMS
+from tests.support.optional_packages import needs_packages
 
 
 async def fails(*_: object) -> None:
@@ -83,6 +84,7 @@ def explored(patch: pytest.MonkeyPatch, changes: dict[str, object], *arguments: 
 
 @pytest.mark.slow
 def test_exploration_without_problems_exits_with_0(monkeypatch: pytest.MonkeyPatch) -> None:
+    needs_packages("llvmlite")
     status, lines = explored(monkeypatch, {})
     assert status == 0
     assert not [line for line in lines if line.startswith("wrong: ")]
@@ -97,6 +99,7 @@ def test_deep_scenario_that_runs_out_of_time_counts_as_incomplete(monkeypatch: p
 @pytest.mark.slow
 @pytest.mark.parametrize("what", PROBLEMS)
 def test_each_problem_is_reported_and_exits_with_1(monkeypatch: pytest.MonkeyPatch, what: str) -> None:
+    needs_packages("llvmlite")
     status, lines = explored(monkeypatch, PROBLEMS[what], *["--deep"] * ("soundness" in str([*PROBLEMS[what]])))
     assert status == 1
     [wrong] = [line for line in lines if line.startswith("wrong: ")]
@@ -128,6 +131,7 @@ def test_skipped_model_comparison_is_undecided(
 def test_only_deep_scenarios_may_time_out(
     monkeypatch: pytest.MonkeyPatch, standard: tuple[Scenario, ...], deep: tuple[Scenario, ...], status: int
 ) -> None:
+    needs_packages("llvmlite")
     changes = {"__main__.STANDARD": standard, "__main__.DEEP": deep, "__main__.trial": lambda **_: ()}
     assert explored(monkeypatch, changes, *["--deep"] * bool(deep), "--seconds", "0")[0] == status
 
