@@ -1,6 +1,6 @@
 """Prove vote.py and marks.py of the plain port, from the text that runs.
 
-The lifter turns a function and a theorem into formulas. z3 then shows, for all arguments, that
+Our translator, the *lifter*, turns a function and a theorem into formulas. z3 then shows, for all arguments, that
 
     theorem(arguments, function(arguments)) is true, and neither call raises an exception
 
@@ -41,7 +41,7 @@ def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
 
     vote = new_prover()
     yield vote.theorem(OWNER_OF, reference.the_owner_is_found)  # all other goals rest on this one
-    yield from vote.contracts(DECIDE)
+    yield from vote.contracts(DECIDE)  # such as a_master_is_the_focus_only_with_a_majority
     for lemma in lemmas.ON_THE_QUORUM:
         yield vote.theorem(TRUSTED, lemma)
     yield vote.theorem(TRUSTED, reference.the_trusted_members_are_those_of_the_reference)

@@ -53,8 +53,8 @@ FAMILIES: Final = {
     ),
     "operation-votes": Family(
         f"How each operation votes on the answers of 1 to {MAXCLUSTER} nodes, with --semantics repaired-2",
-        "These results assume the lemmas of this group. They are proved of short models of the operations, which call "
-        "the real voting code. That the real operations follow these models is only tested, by `verify votes`.",
+        "These results are about short models of the operations, which call the real voting code, and assume lemmas "
+        "that are proved separately. That the real operations follow these models is only tested, by `verify votes`.",
     ),
     "node-marks": Family(
         f"How the nodes that lack a write are marked, on up to {MAXCLUSTER} nodes, with --semantics {{}}",

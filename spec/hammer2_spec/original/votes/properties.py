@@ -47,7 +47,7 @@ def a_result_has_a_focus_and_its_access(s: Situation, r: Result) -> bool:
 
 
 def a_majority_agrees_with_the_focus(s: Situation, r: Result) -> bool:
-    """A result has a sound focus. That decides alone, or a sound majority has answered with its element at its tid."""
+    """The focus of a result is sound. Unless it decides alone, a sound majority has the same element and tid."""
     if r.end != End.SERVED:
         return True
     if r.focus is None:
