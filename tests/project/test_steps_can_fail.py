@@ -62,7 +62,7 @@ def run(copy: Path, command: str) -> tuple[int, str]:
 @pytest.mark.parametrize("step", BUGS)
 def test_an_injected_bug_fails_its_step(copy: Path, step: str) -> None:
     """`make verify-all` shows that the step passes without the bug."""
-    needs_packages(*named(step, STEPS).needs, *(["pysat"] if step == "c-example" else []))
+    needs_packages(*named(step, STEPS).needs)
     bug = BUGS[step]
     file = copy / bug.edits[0].file.relative_to(ROOT)
     text = file.read_text(encoding="utf-8")

@@ -128,6 +128,7 @@ STEPS: tuple[Step, ...] = (
         20,
         Kind.PROVED,
         "The example port's C equals the reference, for up to 4 nodes",
+        ("pysat",),
         reusable=False,
         subject=Subject.UPSTREAM,
     ),
