@@ -429,9 +429,7 @@ DEEP_STEPS: tuple[Step, ...] = (
             (*PROVE, "--mutation"),
             ("hammer2-cluster", "vectors", "--out", "build/vectors", "--mutation", "--least", "75", "--every", "10"),
         ),
-    )._replace(
-        about="The proofs detect random bugs in resolve, and the test vectors most of a sample", needs=LLVM
-    ),
+    )._replace(about="The proofs detect random bugs in resolve, and the test vectors most of a sample", needs=LLVM),
     Step(
         "protocol-proofs",
         (*PROVE, "protocol"),
