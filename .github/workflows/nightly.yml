@@ -17,7 +17,7 @@ jobs:
       matrix:
         include:
           - part: tests
-            names: injected-bugs tests
+            names: injected-bugs late-nodes tests
           - part: protocol
             names: calibration conditions locking protocol protocol-deep protocol-proofs
           - part: plain-port
@@ -27,7 +27,7 @@ jobs:
           - part: mutation
             names: mutation needs operations-mutation wrong-ports
           - part: interleavings
-            names: interleavings interleavings-random late-nodes real-cluster
+            names: interleavings interleavings-random real-cluster
           - part: original
             names: >-
               claims contracts every-small-configuration operations original-advice proofs properties quorum

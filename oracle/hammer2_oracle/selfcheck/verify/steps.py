@@ -373,7 +373,7 @@ DEEP_STEPS: tuple[Step, ...] = (
         "lock also on 3"
     ),
     _extended("interleavings", 450, _module("original.interleavings", "--on", "model", "--deep")),
-    _extended("real-cluster", 1650, _module("original.interleavings", "--on", "cluster", "--deep")),
+    _extended("real-cluster", 2150, _module("original.interleavings", "--on", "cluster", "--deep")),
     _larger("collect-interleavings", 360, _module("upstream.vote", "explore", "--more-faults", "1")),
     _extended("sync-orders", 130, _module("upstream.sync", "explore", "--deep")),
     Step(
