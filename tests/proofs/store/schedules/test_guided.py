@@ -36,10 +36,11 @@ def test_guided_runs_find_no_violation(scenario: Scenario, seed: int) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timeout(3600)
 def test_guided_runs_find_a_replayable_violation_without_replacement_records() -> None:
     weak = replace(EVERY["media-are-lost"], without="record_replacement")
-    # One seed takes 50 runs and another over 2,000, and any change in a node's steps gives each seed other runs.
-    searches = (first_violation(weak, seed, 500) for seed in range(1, 5))
+    # A find takes thousands of runs on average, and any change in a node's steps gives each seed other runs.
+    searches = (first_violation(weak, seed, 3000) for seed in range(1, 11))
     wrong = next(filter(None, searches), None)
     assert wrong is not None
     assert run(weak, wrong.moves) == wrong
