@@ -106,8 +106,8 @@ def alone() -> Iterator[None]:
         try:
             lock.parent.mkdir(exist_ok=True)
             file = stack.enter_context(lock.open("ab"))  # on NFS, an exclusive lock needs a writable file
-        except OSError:
-            pass  # a read-only checkout can still use a current .venv
+        except OSError as error:  # a read-only checkout can still use a current .venv
+            print(f"Cannot lock {lock}: {error.strerror}. Continuing; run only one make at a time.", file=sys.stderr)
         else:
             fcntl.flock(file, fcntl.LOCK_EX)
         yield

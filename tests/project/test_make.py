@@ -244,12 +244,14 @@ def test_on_nfs_the_environment_is_made_by_one_run_at_a_time(commands, clone, mo
             environment.main()
 
 
-def test_a_current_environment_serves_where_no_lock_file_can_be_made(commands, clone):
+def test_a_current_environment_serves_where_no_lock_file_can_be_made(commands, clone, capsys):
     assert environment.main() == 0
     shutil.rmtree(clone / "build")
     (clone / "build").touch()  # permissions would not stop root
     commands.clear()
+    capsys.readouterr()
     assert (environment.main(), commands) == (0, [])
+    assert "environment.lock" in capsys.readouterr().err
 
 
 def test_uv_installs_with_the_hashes_if_it_is_on_the_path(commands, clone):
