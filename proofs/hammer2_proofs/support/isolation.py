@@ -11,15 +11,12 @@ import pickle
 import signal
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
-from itertools import islice
-from typing import IO, Any, Final, Generic, TypeVar
+from multiprocessing import Pipe
+from typing import Generic, TypeVar
 
 from hammer2_proofs.support.cpu_timer import cpu_limit
 
 Result = TypeVar("Result")
-
-AT_A_TIME: Final = 32
-"""Items per message."""
 
 
 class Died(ChildProcessError):
@@ -82,46 +79,26 @@ def in_subprocess(work: Callable[[], Result], cpu_seconds: int | None = None) ->
 
 
 def ahead(work: Callable[[], Iterable[Result]]) -> Iterator[Result]:
-    """Yield the picklable items that a forked process produces concurrently.
+    """Yield the picklable items that a ``Child`` produces concurrently.
 
     Re-raise its exception, or raise Died if it ends early. Ctrl-C ends both processes.
     """
-    reading, writing = os.pipe()
-    child = os.fork()
-    if child == 0:
-        signal.signal(signal.SIGINT, signal.SIG_DFL)
-        os.close(reading)
-        with contextlib.suppress(BaseException), os.fdopen(writing, "wb") as pipe:
-            _hand_over(work, pipe)
-        os._exit(0)
-    os.close(writing)
-    try:
-        with os.fdopen(reading, "rb") as pipe:
-            while some := _taken(pipe):
-                yield from some
-    finally:
-        os.kill(child, signal.SIGKILL)
-        os.waitpid(child, 0)
+    reading, writing = Pipe(duplex=False)
 
+    def hand_over() -> Exception | None:
+        reading.close()
+        with writing:
+            try:
+                for item in work():
+                    writing.send(item)
+            except Exception as error:  # noqa: BLE001 - the parent re-raises it
+                return error
+        return None
 
-def _hand_over(work: Callable[[], Iterable[Result]], pipe: IO[bytes]) -> None:
-    """Write batches of items, then an empty list or the exception."""
-    try:
-        rest = iter(work())
-        while some := list(islice(rest, AT_A_TIME)):
-            pickle.dump(some, pipe)
-            pipe.flush()
-        pickle.dump([], pipe)
-    except Exception as error:  # noqa: BLE001 - the parent re-raises it
-        pickle.dump(error, pipe)
-
-
-def _taken(pipe: IO[bytes]) -> list[Any]:
-    try:
-        some = pickle.load(pipe)  # noqa: S301 - from our own child
-    except EOFError:
-        raise Died("died", 0.0) from None
-    if isinstance(some, Exception):
-        raise some
-    taken: list[Any] = some
-    return taken
+    with contextlib.closing(Child(hand_over)) as child, reading:
+        writing.close()
+        with contextlib.suppress(EOFError):
+            while True:
+                yield reading.recv()
+        if (error := child.result()) is not None:
+            raise error

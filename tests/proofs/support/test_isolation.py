@@ -7,11 +7,11 @@ from itertools import count, islice
 
 import pytest
 
-from hammer2_proofs.support.isolation import AT_A_TIME, Died, ahead
+from hammer2_proofs.support.isolation import Died, ahead
 
 
 def test_items_arrive_in_order() -> None:
-    assert list(ahead(lambda: range(3 * AT_A_TIME + 1))) == list(range(3 * AT_A_TIME + 1))
+    assert list(ahead(lambda: range(100))) == list(range(100))
     assert list(ahead(list)) == []
 
 
@@ -26,11 +26,11 @@ def test_exception_is_reraised_in_the_parent() -> None:
 
 def test_early_process_death_raises() -> None:
     def work() -> Iterator[int]:
-        yield from range(AT_A_TIME)
+        yield from range(32)
         os.kill(os.getpid(), signal.SIGKILL)
 
     found = ahead(work)
-    assert list(islice(found, AT_A_TIME)) == list(range(AT_A_TIME))
+    assert list(islice(found, 32)) == list(range(32))
     with pytest.raises(Died):
         next(found)
 
