@@ -47,7 +47,6 @@ class Planner(Generic[Input]):
 
     def __init__(self, checker: Checker[Input], known: Iterable[Input] = ()) -> None:
         self.known = [*known]
-        self.searches = 0
         self._suspects = checker.suspects
         self._violated = checker.violated
         self._violated_by_known = cache(checker.violated)
@@ -60,7 +59,6 @@ class Planner(Generic[Input]):
         if found := _first_regression(self.known, self._violated_by_known, before, after):
             self.known.insert(0, self.known.pop(self.known.index(found.input)))  # similar candidates come next
             return found
-        self.searches += 1
         if found := _first_regression(self._suspects(before, after), self._violated, before, after):
             self.known.insert(0, found.input)
         else:
@@ -75,9 +73,10 @@ class Planner(Generic[Input]):
                     return *wanted, *more
         raise NoSafePlan(f"{', '.join(wanted or others)} makes an input worse, whichever repairs are added")
 
-    def plan(self, switches: Sequence[str], applied: Switches = frozenset()) -> list[Group]:
+    def plan(self, switches: Sequence[str]) -> list[Group]:
         """Reach each switch in turn with the fewest further repairs, in safe steps that cannot be split."""
         steps: list[Group] = []
+        applied = frozenset[str]()
         for wanted in switches:
             if wanted not in applied:
                 needed = self.smallest(
