@@ -120,13 +120,8 @@ def _scalar(x: Alternative) -> Scalar:
     return x
 
 
-def _total(condition: Truth, otherwise: str) -> None:
-    if condition is not True:
-        raise TypeError(otherwise)
-
-
 def _number(x: Scalar) -> Number:
-    return x.term if isinstance(x, Term) else values.number(x, _total)
+    return x.term if isinstance(x, Term) else values.number(x, values.no_precondition)
 
 
 def _bounds(x: Scalar) -> tuple[int, int]:
@@ -277,7 +272,7 @@ def _binary(name: str, a: Scalar, b: Scalar, type: Integer, report: Report) -> S
         return _divided(name, a, b, type, report)
     count, (low, high) = int(_number(b)), _bounds(a)
     shift = values.shift_left if name == "<<" else values.shift_right
-    x = shift(a.term if isinstance(a, Term) else a, count, _total)
+    x = shift(a.term if isinstance(a, Term) else a, count, values.no_precondition)
     if name == ">>":
         return _folded(x) if isinstance(x, Bits) else bounded(x, low >> count, high >> count)
     report(_less(a, 0), "a left shift of a negative number")
@@ -289,8 +284,8 @@ def _bitwise(name: str, a: Scalar, b: Scalar, type: Integer) -> Scalar:
         a, b = b, a
     if isinstance(b, int) and not isinstance(a, Bits):
         low, high = (0, b) if name == "&" and b >= 0 else (type.low, type.high)
-        return bounded(BITWISE[name](_number(a), b, _total), low, high)
-    return _folded(cast("Bits", BITWISE[name](_bits(a), _bits(b), _total)))
+        return bounded(BITWISE[name](_number(a), b, values.no_precondition), low, high)
+    return _folded(cast("Bits", BITWISE[name](_bits(a), _bits(b), values.no_precondition)))
 
 
 def _divided(name: str, a: Scalar, b: Scalar, type: Integer, report: Report) -> Scalar:

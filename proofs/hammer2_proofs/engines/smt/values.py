@@ -309,11 +309,12 @@ def _choose_number(condition: Truth, x: Value, y: Value) -> Value:
         return int(x)
     if (x_bits := bits(x)) and (y_bits := bits(y)):
         return choose_bits(condition, x_bits, y_bits)
-    left, right = number(x, _never), number(y, _never)
-    return left if _same_term(left, right) else _if_else_number(condition, left, right)
+    left, right = number(x, no_precondition), number(y, no_precondition)
+    return left if is_same_term(left, right) else _if_else_number(condition, left, right)
 
 
-def _same_term(left: Number, right: Number) -> bool:
+def is_same_term(left: Truth | Number, right: Truth | Number) -> bool:
+    """Return whether two values are the same constant or the same term."""
     if isinstance(left, int) or isinstance(right, int):
         return isinstance(left, int) and isinstance(right, int) and left == right
     return bool(left.eq(right))
@@ -356,11 +357,11 @@ def equal(x: Value, y: Value) -> Truth:
         if not _constants(x, y) and (x_bits := bits(x)) and (y_bits := bits(y)):
             same = _bitwise(same_truth, x_bits, y_bits)
             return conjunction(*same.bit.values(), same.sign)
-        return _same_number(number(x, _never), number(y, _never))
+        return _same_number(number(x, no_precondition), number(y, no_precondition))
     raise Unliftable(f"{kind(x)} compared with {kind(y)}")
 
 
-def _never(condition: Truth, otherwise: str) -> None:
+def no_precondition(condition: Truth, otherwise: str) -> None:
     """Serve as the ``Demand`` for a value that is known to be a number, and so has no precondition."""
     raise AssertionError(f"demanded of a value that is a number: {otherwise} unless {condition}")
 
@@ -582,7 +583,7 @@ def concrete(x: Value, evaluate: Callable[[z3.ExprRef], z3.ExprRef]) -> Value:
         known = Bits(
             {k: concrete_truth(condition, evaluate) for k, condition in x.bit.items()}, concrete_truth(x.sign, evaluate)
         )
-        return number(known, _never)
+        return number(known, no_precondition)
     if isinstance(x, Optional):
         return None if concrete_truth(x.none, evaluate) else concrete(x.value, evaluate)
     if isinstance(x, Members):

@@ -21,6 +21,7 @@ from hammer2_proofs.engines.smt.values import (
     disjunction,
     equal,
     is_number,
+    is_same_term,
     negation,
 )
 from hammer2_spec.original.decision.configuration import Slot
@@ -83,16 +84,9 @@ class Tally(NamedTuple):
     def is_of(self, slots: Sequence[Slot], voters: Members) -> bool:
         """Return whether this tally counts exactly these voters."""
         return len(slots) == len(self.slots) and all(
-            _same(mine.tid, its.tid) and _same(self.voters.has(i), voters.has(i))
+            is_same_term(mine.tid, its.tid) and is_same_term(self.voters.has(i), voters.has(i))
             for i, (mine, its) in enumerate(zip(self.slots, slots, strict=True))
         )
-
-
-def _same(x: Truth | Number, y: Truth | Number) -> bool:
-    """Return whether two values are the same constant or the same term."""
-    if isinstance(x, int) or isinstance(y, int):
-        return isinstance(x, int) and isinstance(y, int) and x == y
-    return bool(x.eq(y))
 
 
 class Counts:
@@ -129,7 +123,7 @@ def _facts_of_two(one: Tally, other: Tally) -> Iterator[Truth]:
             here = one.at(mine.tid)
             m = one.size(mine.tid)
             yield a_part_is_no_larger(here, m, other.at(mine.tid), other.size(mine.tid))
-    if all(_same(mine.type, its.type) for mine, its in zip(one.slots, other.slots, strict=True)):
+    if all(is_same_term(mine.type, its.type) for mine, its in zip(one.slots, other.slots, strict=True)):
         masters = [equal(slot.type, PfsType.MASTER) for slot in one.slots]  # both views are of the same nodes
         for i, mine in enumerate(one.slots):
             here = one.at(mine.tid)

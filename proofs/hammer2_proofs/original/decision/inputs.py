@@ -47,9 +47,10 @@ def any_configuration(count: int, name: str = "") -> Inputs:
     return Inputs(Configuration._make(fields), tuple(domain))
 
 
-def any_quorum() -> Quorum:
-    """Return an unconstrained symbolic result of pass 1."""
-    return Quorum._make([*z3.Ints("agreed_tid nmasters_at_it ttlmasters"), z3.Bool("reached")])
+def any_quorum(name: str = "") -> Quorum:
+    """Return an unconstrained symbolic result of pass 1, with ``name`` as the prefix of its variables."""
+    counts = z3.Ints(f"{name}agreed_tid {name}nmasters_at_it {name}ttlmasters")
+    return Quorum._make([*counts, z3.Bool(f"{name}reached")])
 
 
 def any_verdict(name: str) -> Verdict:

@@ -11,9 +11,10 @@ from typing import Any, Final
 import numpy as np
 from numpy.typing import NDArray
 
+from hammer2_cluster.decisions import Decide
 from hammer2_cluster.original.resolve import resolve
 from hammer2_proofs.original.decision.compiled import compiled
-from hammer2_spec.original.decision.configuration import Configuration, Outcome, Slot, Verdict
+from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
 from hammer2_spec.original.semantics import Semantics
 
 NOTHING: Final = -2
@@ -29,8 +30,6 @@ QUESTION: Final = np.dtype(
 """A Configuration whose slots are the nslots entries from first_slot in another array."""
 ANSWER: Final = np.dtype([(name, np.int64) for name in Verdict._fields])
 """A Verdict."""
-
-Decide = Callable[[Sequence[Slot], int | None, int | None, int, Semantics], Verdict]
 
 
 def rank_tids(tids: NDArray[np.uint64], ranks: NDArray[np.int64]) -> None:

@@ -19,6 +19,7 @@ import z3
 
 from hammer2_cluster.original import resolve as original
 from hammer2_proofs.engines.smt.lift import Lifter
+from hammer2_proofs.engines.smt.regressions import Undecided
 from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
 from hammer2_proofs.original.decision.inputs import Inputs, any_configuration, any_quorum, any_semantics
 from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Quorum, Slot, Verdict
@@ -36,10 +37,6 @@ CUT: Final[Mapping[str, tuple[str, ...]]] = {
 """The callees that are left uninterpreted. The others are small enough to be lifted."""
 
 Named: TypeAlias = Mapping[str, Value]
-
-
-class Undecided(Exception):
-    """The solver neither proved nor refuted the goal."""
 
 
 # ---------------------------------------------------------------- lemmas about callees
@@ -245,7 +242,7 @@ def unproved_lemmas() -> tuple[str, ...]:
             ):
                 unproved.append(lemma.__name__)
     for inputs, named in _sizes("choose", original):
-        other = Quorum._make([*z3.Ints("other_tid other_nmasters other_ttlmasters"), z3.Bool("other_reached")])
+        other = any_quorum("other_")
         verdicts = [_lifted("choose", original, {**named, "agreed": x}, Calls())[0] for x in (named["agreed"], other)]
         alike = _condition(pass_2_cannot_tell, {**named, "one": named["agreed"], "other": other})
         if counterexample(equal(*verdicts), [*inputs.domain, alike]) is not None:

@@ -18,8 +18,9 @@ from typing import Final, NamedTuple, Protocol
 from hammer2_cluster.original import resolve as original
 from hammer2_proofs.engines.mutation.mutants import Mutant, Mutation, load, mutate
 from hammer2_proofs.engines.smt.lift import Refused
+from hammer2_proofs.engines.smt.regressions import Undecided
 from hammer2_proofs.original.decision.killers import Bank, Kill, asked, bank, disagreement
-from hammer2_proofs.original.decision.mutant_proof import Undecided, difference, same_function, unproved_lemmas
+from hammer2_proofs.original.decision.mutant_proof import difference, same_function, unproved_lemmas
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.configuration import Configuration, Verdict
 from hammer2_spec.original.decision.properties import PROPERTIES, Property

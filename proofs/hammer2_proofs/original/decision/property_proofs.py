@@ -12,6 +12,7 @@ error, and the flags. CPython reproduces it before it is reported.
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from enum import Enum
+from functools import partial
 from typing import Any, Final, NamedTuple, cast
 
 import z3
@@ -273,19 +274,13 @@ class Search:
             if inputs is not None:
                 for x in _ordered(inputs.configuration):
                     self.undecided |= not _least(solver, x)
-        model = solver.model()
-
-        def evaluate(term: z3.ExprRef) -> z3.ExprRef:
-            return model.eval(term, model_completion=True)
-
-        def read(inputs: Inputs | None) -> Any:  # noqa: ANN401 - a concrete configuration
-            return concrete(inputs.configuration, evaluate) if inputs else None
-
-        return Example(read(asked.inputs), read(asked.other), case)
+        evaluate = partial(solver.model().eval, model_completion=True)
+        first: Any = concrete(asked.inputs.configuration, evaluate)
+        other: Any = concrete(asked.other.configuration, evaluate) if asked.other else None
+        return Example(first, other, case)
 
     def _reproduced(self, example: Example) -> Example:
-        judged = judge(self.prop, example, self.semantics)
-        if judged.holds:
+        if judge(self.prop, example, self.semantics).holds:
             raise NotReproduced(f"{self.prop.name} should not hold of {example}")
         return example
 

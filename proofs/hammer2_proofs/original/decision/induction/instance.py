@@ -11,7 +11,8 @@ from typing import Final
 import z3
 
 from hammer2_proofs.engines.smt.values import Truth
-from hammer2_proofs.original.decision.induction.slots import ERROR, PRESENT, TID, TYPE, Count, formula
+from hammer2_proofs.original.decision.counting import formula
+from hammer2_proofs.original.decision.induction.slots import ERROR, PRESENT, TID, TYPE, Count
 
 FEW: Final = 2
 """The number of slots in the instance."""

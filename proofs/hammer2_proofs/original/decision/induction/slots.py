@@ -16,6 +16,7 @@ from hammer2_proofs.engines.smt import values
 from hammer2_proofs.engines.smt.expressions import Here
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.values import Number, Truth, Value, conjunction, disjunction, negation
+from hammer2_proofs.original.decision.counting import formula
 from hammer2_spec.original.decision.configuration import Slot
 
 Kind: TypeAlias = Callable[[Number], Truth]
@@ -52,11 +53,6 @@ class SlotsLifter(Lifter):
                 if isinstance(slots, Slots) and self.look_up(function, here) is len:
                     return slots.length
         return super().value(node, here)
-
-
-def formula(condition: Truth) -> z3.BoolRef:
-    """Convert a condition to a z3 term."""
-    return z3.BoolVal(condition) if isinstance(condition, bool) else condition
 
 
 # Quantifiers. Each has a fresh variable, to avoid capture.
