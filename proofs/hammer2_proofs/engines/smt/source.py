@@ -8,6 +8,7 @@ import ast
 import builtins
 import inspect
 import linecache
+from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import IntEnum
@@ -138,18 +139,17 @@ def is_constant(thing: object) -> bool:
 def _module(file: str, text: str) -> tuple[ast.Module, dict[str, CodeType], dict[str, int]]:
     """Parse a file into its tree, its code objects by line and qualified name, and its global binding counts."""
     tree = ast.parse(text, file)
-
-    def codes(code: CodeType) -> Iterator[CodeType]:
-        for inner in code.co_consts:
-            if isinstance(inner, CodeType):
-                yield inner
-                yield from codes(inner)
-
     compiled = compile(tree, file, "exec", dont_inherit=True)
-    bindings: dict[str, int] = {}
-    for name in _global_bindings(tree):
-        bindings[name] = bindings.get(name, 0) + 1
-    return tree, {f"{nested.co_firstlineno} {nested.co_qualname}": nested for nested in codes(compiled)}, bindings
+    codes = {f"{code.co_firstlineno} {code.co_qualname}": code for code in codes_in(compiled)}
+    return tree, codes, Counter(_global_bindings(tree))
+
+
+def codes_in(code: CodeType) -> Iterator[CodeType]:
+    """Yield a code object, and all that are nested in it."""
+    yield code
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from codes_in(constant)
 
 
 def _global_bindings(tree: ast.Module) -> Iterator[str]:

@@ -5,7 +5,7 @@ paths on which they fail. Here a called function must get what it requires, and 
 """
 
 import inspect
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable
 from functools import cache
 from types import FunctionType
 from typing import Any, NamedTuple
@@ -45,14 +45,6 @@ def analyze(checkable: core.Checkable) -> Analysis:
     return Analysis(messages, solver_gave_up)
 
 
-def first_broken(contracts: Iterable[Any], values: Mapping[str, object]) -> str:
-    """Describe the first of icontract's contracts that these values break, or return an empty string."""
-    for contract in contracts:
-        if not contract.condition(**{name: values[name] for name in contract.condition_args}):
-            return str(contract.description or contract.location)
-    return ""
-
-
 class _Calls(EnforcedConditions):  # type: ignore[no-untyped-call] # CrossHair's
     """CrossHair asks this tracer at each call for a function to run in place of the called one."""
 
@@ -78,8 +70,9 @@ def _with_preconditions_only(checker: Any) -> Callable[..., Any]:  # noqa: ANN40
         with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
             bound = signature.bind(*arguments, **keywords)
             bound.apply_defaults()
-        if broken := first_broken(preconditions, bound.arguments):
-            raise PreconditionFailed(f"{checker.__name__} requires {broken}")
+        for contract in preconditions:
+            if not contract.condition(**{name: bound.arguments[name] for name in contract.condition_args}):
+                raise PreconditionFailed(f"{checker.__name__} requires {contract.description or contract.location}")
         return checker.__wrapped__(*arguments, **keywords)
 
     return call if preconditions else checker.__wrapped__

@@ -15,24 +15,24 @@ import pickle
 import shutil
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from enum import IntEnum
 from importlib.metadata import version
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final, ParamSpec, TypeVar, cast
+from unittest.mock import patch
 
 import numba
 import numba.core.config
 import numpy as np
 
+from hammer2_proofs.engines.smt.source import codes_in
 from hammer2_proofs.support.paths import cache_home
 
 P = ParamSpec("P")
 T = TypeVar("T")
-
-NUMBA_SETTINGS: Final[Any] = numba.core.config
 
 OUTER: Final[dict[str, Any]] = {"error_model": "python", "boundscheck": True}
 """Options for functions that Python calls. A division by zero or an index out of range raises, as in CPython."""
@@ -61,7 +61,7 @@ def compiled(
     Raises:
         NotCompilable: a global is not a number, NamedTuple, IntEnum, dtype, function or numpy.
     """
-    bare = _Reader(substitutes).copy(cast(FunctionType, function), substitutes)
+    bare = _Reader().copy(cast(FunctionType, function), substitutes)
     plain = numba.njit(bare, **OUTER)
     if not cache:
         return cast(Callable[P, T], plain)
@@ -96,39 +96,21 @@ def _kept_in(directory: Path, function: FunctionType) -> Callable[..., Any]:
                     shutil.rmtree(other)
         directory.mkdir(parents=True, exist_ok=True)
     os.utime(directory)
-    with _numba_cache_directory(directory):
+    with patch.object(numba.core.config, "CACHE_DIR", str(directory)):
         return cast(Callable[..., Any], numba.njit(function, cache=True, **OUTER))
-
-
-@contextmanager
-def _numba_cache_directory(directory: Path) -> Iterator[None]:
-    before = NUMBA_SETTINGS.CACHE_DIR
-    NUMBA_SETTINGS.CACHE_DIR = str(directory)
-    try:
-        yield
-    finally:
-        NUMBA_SETTINGS.CACHE_DIR = before
 
 
 def globals_of(function: FunctionType) -> dict[str, object]:
     """Return the values of the global names that a function uses, excluding builtins."""
-    names = {name for code in _codes(function.__code__) for name in code.co_names}
+    names = {name for code in codes_in(function.__code__) for name in code.co_names}
     return {name: function.__globals__[name] for name in sorted(names) if name in function.__globals__}
-
-
-def _codes(code: CodeType) -> Iterator[CodeType]:
-    yield code
-    for constant in code.co_consts:
-        if isinstance(constant, CodeType):
-            yield from _codes(constant)
 
 
 class _Reader:
     """Copies each function once, with globals that numba understands."""
 
-    def __init__(self, substitutes: Mapping[str, object]) -> None:
+    def __init__(self) -> None:
         self.dispatchers: dict[FunctionType, object] = {}
-        self.substitutes = substitutes
 
     def copy(self, function: FunctionType, substitutes: Mapping[str, object]) -> FunctionType:
         """Return a copy of a function with its own globals."""
@@ -173,7 +155,7 @@ def digest(function: Callable[..., object], *arguments: type, **substitutes: obj
 def _content(name: str, value: object) -> str:
     """Describe a global value for the digest, without following its references."""
     if isinstance(value, FunctionType):
-        return repr([_code_content(code) for code in _codes(value.__code__)] + [value.__defaults__])
+        return repr([_code_content(code) for code in codes_in(value.__code__)] + [value.__defaults__])
     if value is np:  # the digest has its version, but would miss a change in any other module
         return np.__name__
     if isinstance(value, type) and issubclass(value, IntEnum):

@@ -16,6 +16,7 @@ from hammer2_proofs.original.votes.marked_runs import (
 )
 from hammer2_proofs.original.votes.outlines import OUTLINES
 from hammer2_proofs.original.votes.replay import Aftermath, Replay, observable
+from hammer2_proofs.support.shrinking import shrink
 from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES
 from hammer2_spec.original.votes.situation import Call, Result, Roster, Situation
 from hammer2_spec.original.votes.terms import is_counted, is_possible
@@ -95,8 +96,7 @@ def failure_in(run: Run) -> Failure | None:
     rule, _ = broken_rule(run)
     if not rule:
         return None
-    while smaller := next((each for each in _smaller(run) if broken_rule(each)[0] == rule), None):
-        run = smaller
+    run = shrink(run, _smaller, lambda smaller: broken_rule(smaller)[0] == rule)
     _, details = broken_rule(run)
     return Failure(rule, f"{described(*run)}\n{details}".rstrip(), "repaired-2" if run.marked is None else "repaired-3")
 
