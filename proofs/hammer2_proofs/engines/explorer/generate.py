@@ -13,6 +13,7 @@ import ast
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import groupby, pairwise
+from math import prod
 from typing import TYPE_CHECKING, Any
 
 from hammer2_proofs.engines.explorer.layout import WORD_BITS, Key, Layout, alike_keys
@@ -275,7 +276,7 @@ class Kernels:
     ) -> None:
         self.layout = Layout(model)
         self.alike = alike_keys(model, self.layout)
-        self.instances = sum(self._count(model, action.over) for action in model.actions)
+        self.instances = sum(prod(model.sizes[domain] for domain in action.over) for action in model.actions)
         """The number of actions with all their indices, and so the most successors of one state."""
         self._model = model
         self._machine: Machine | None = None
@@ -291,7 +292,7 @@ class Kernels:
             hash_text(words),
             table_text(words),
             self._reset(),
-            *self._acts(),
+            *(self._act(number, action) for number, action in enumerate(model.actions)),
             self._check_state(),
             self._successors(),
             self._expand(),
@@ -327,20 +328,10 @@ class Kernels:
         self._unoptimised = self._unoptimised or Machine(self.text, level=0)
         return self._unoptimised
 
-    @staticmethod
-    def _count(model: Model[Any, Any], over: tuple[str, ...]) -> int:
-        product = 1
-        for domain in over:
-            product *= model.sizes[domain]
-        return product
-
     def _reset(self) -> str:
         return f"""def reset(s: values, w: values):
     for x in range({vector_size(self.layout)}):
         w[x] = s[x]"""
-
-    def _acts(self) -> list[str]:
-        return [self._act(number, action) for number, action in enumerate(self._model.actions)]
 
     def _act(self, number: int, action: Action[Any, Any]) -> str:
         """Return the kernel that applies an action at every index, and writes each successor to its own vector."""

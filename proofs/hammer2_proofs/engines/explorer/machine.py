@@ -74,12 +74,6 @@ def compile_object(text: str, level: int = SPEED_LEVEL) -> bytes:
     return bytes(target.emit_object(module))
 
 
-def _split(kept_bytes: bytes) -> tuple[bytes, bytes]:
-    """Split a cache file into its checksum and code."""
-    size = hashlib.sha256().digest_size
-    return kept_bytes[:size], kept_bytes[size:]
-
-
 def cache_path(text: str, level: int = SPEED_LEVEL) -> Path:
     """Return the cache path for a source."""
     return cache_directory() / (hashlib.sha256(f"{_stamp()}{level}{text}".encode()).hexdigest()[:32] + ".o")
@@ -89,8 +83,9 @@ def cached_object(text: str, level: int = SPEED_LEVEL) -> bytes:
     """Return the object file of a source, from the cache if possible."""
     path = cache_path(text, level)
     with suppress(OSError):
-        checksum, code = _split(path.read_bytes())
-        if checksum == hashlib.sha256(code).digest():  # truncated code would crash the process
+        stored = path.read_bytes()
+        code = stored[hashlib.sha256().digest_size :]
+        if stored.startswith(hashlib.sha256(code).digest()):  # truncated code would crash the process
             os.utime(path)
             return code
     code = compile_object(text, level)

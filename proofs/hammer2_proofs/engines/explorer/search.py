@@ -7,6 +7,7 @@ counterexample do not depend on the number of workers. Which of the shortest cou
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import product
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 import numpy as np
@@ -255,10 +256,7 @@ def _overflow(found: Found, worker: int, note: Notes) -> str:
 
 def indices(model: Model[Any, Any], over: Sequence[str]) -> list[tuple[int, ...]]:
     """Return all index tuples of an action, with the last index varying fastest."""
-    result: list[tuple[int, ...]] = [()]
-    for domain in over:
-        result = [(*index, i) for index in result for i in range(model.sizes[domain])]
-    return result
+    return list(product(*(range(model.sizes[domain]) for domain in over)))
 
 
 def successors(model: Model[Any, Any], action: Action[Any, Any], state: Any) -> list[Any]:  # noqa: ANN401  # a state of any model

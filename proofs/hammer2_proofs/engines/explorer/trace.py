@@ -69,7 +69,7 @@ def trace_to(found: "Found", state: int) -> Trace:
     """Return a shortest trace to a numbered state.
 
     Raises:
-        TwinsDisagree: plain Python cannot take one of the steps.
+        ReplayMismatch: plain Python cannot take one of the steps.
     """
     way = [state]
     while (state := found.parent(state)) >= 0:
@@ -93,7 +93,7 @@ def follow(
     """Return the steps from a state through these packed states, with or without faults.
 
     Raises:
-        TwinsDisagree: plain Python cannot take one of the steps.
+        ReplayMismatch: plain Python cannot take one of the steps.
     """
     model = found.model
     layout = found.layout
@@ -115,7 +115,7 @@ def trace_of_step(found: "Found", state: int, broken: StepInvariant[Any, Any]) -
     """Return the trace to a state, extended by the step that violates a step invariant, even beyond the bounds.
 
     Raises:
-        TwinsDisagree: plain Python cannot take one of the steps, or finds no violation.
+        ReplayMismatch: plain Python cannot take one of the steps, or finds no violation.
     """
     trace = trace_to(found, state)
     last = trace.steps[-1].state if trace.steps else trace.initial

@@ -258,9 +258,7 @@ class Expressions(Signatures, ABC):
         fields = self._used(scope, name, value.record)
         names = {field_name: f"{name}__{field_name}" for field_name in fields}
         changed = [field_name for field_name in fields if value.fields[field_name] != names[field_name]]
-        if len(changed) == 1:
-            scope.emit(f"{names[changed[0]]} = {value.fields[changed[0]]}")
-        elif changed:
+        if changed:
             left = ", ".join(names[field_name] for field_name in changed)
             right = ", ".join(value.fields[field_name] for field_name in changed)
             scope.emit(f"{left} = {right}")
