@@ -113,17 +113,7 @@ class Function:
 
     def read_from(self, sources: Sources) -> "Function":
         """Read it again, for another build. Raise Unsupported or OSError."""
-        return Function(
-            sources.source,
-            self.decision,
-            self.name,
-            sources.headers,
-            sources.defines,
-            sources.include_dirs,
-            compiler=sources.compiler,
-            assumed=sources.assumed,
-            undefines=sources.undefines,
-        )
+        return Function(decision=self.decision, name=self.name, **sources._asdict())
 
     def _translated(self) -> Program:
         try:

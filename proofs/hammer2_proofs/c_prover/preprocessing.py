@@ -18,12 +18,6 @@ LP64: Final = {"__SIZEOF_INT__": "4", "__SIZEOF_LONG__": "8", "__SIZEOF_POINTER_
 
 def preprocess(sources: Sources) -> Preprocessed:
     """Return the tokens of a file and its headers. Raise Unsupported or OSError."""
-    result = _run_preprocessor(sources)
-    _check_macros(result, sources)
-    return result
-
-
-def _run_preprocessor(sources: Sources) -> Preprocessed:
     source = str(sources.source)
     if sources.is_preprocessed:
         if sources.headers or sources.defines or sources.undefines or sources.include_dirs or sources.compiler:
@@ -40,6 +34,7 @@ def _run_preprocessor(sources: Sources) -> Preprocessed:
             raise Unsupported(source, f"{reason}; use GCC or Clang, without -undef")
     else:
         result = Preprocessor(sources).preprocess()
+    _check_macros(result, sources)
     return result
 
 
