@@ -97,7 +97,7 @@ def ahead(work: Callable[[], Iterable[Result]]) -> Iterator[Result]:
 
     with contextlib.closing(Child(hand_over)) as child, reading:
         writing.close()
-        with contextlib.suppress(EOFError):
+        with contextlib.suppress(EOFError, OSError):  # a killed process may have written half an item
             while True:
                 yield reading.recv()
         if (error := child.result()) is not None:
