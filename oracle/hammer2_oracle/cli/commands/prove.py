@@ -203,8 +203,7 @@ def prove(  # noqa: PLR0913 - one parameter per option
         raise click.UsageError(str(error)) from None
     except KeyboardInterrupt:
         raise KeyboardInterrupt("while lifting the sources; nothing was proved yet") from None
-    about_other_repairs = [prove_report.needs_more_repairs(obligation, semantics) for obligation in asked]
-    if given_options("semantics") and asked and all(about_other_repairs):
+    if given_options("semantics") and prove_report.needs_more_repairs(asked, semantics):
         raise click.UsageError("these obligations need more repairs; use --semantics repaired-2 or repaired-3")
     if listing:
         prove_report.list_obligations(asked, as_json)

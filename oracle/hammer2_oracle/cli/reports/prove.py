@@ -27,7 +27,7 @@ from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.spelling import spelled
 from hammer2_oracle.terminal.status import ExitStatus, worst
-from hammer2_oracle.terminal.words import counted, listed
+from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, script
 from hammer2_proofs.engines.smt.obligations import Status as Answer
 from hammer2_proofs.engines.smt.values import negation
@@ -46,7 +46,6 @@ STATUS: Final = {
     Answer.VACUOUS: ExitStatus.DIFFER,
     Answer.UNDECIDED: ExitStatus.UNDECIDED,
 }
-ONE_SOLVER: Final = "only one solver"
 OWN_REPAIRS: Final = {
     "master-count": "repaired-2",
     OPERATION_VOTES: "repaired-2",
@@ -100,6 +99,8 @@ def prove(
         click.echo(json.dumps(_as_json(tally, semantics, decision, status) | more))
         return status
     printer.repeat_first_failure()
+    if not verbose:  # the headings and the limits of the families have stated the others
+        restrictions = [*_other_repairs(asked, semantics), *_one_solver(solvers), ONLY_THE_REFERENCE]
     printer.screen.line(printer.last_line(tally, restrictions), "bold red" if status else "bold green")
     if again:
         printer.screen.line(f"Reproduce with: {again}")
@@ -153,7 +154,6 @@ class _Statements(_Questions):
         super().__init__()
         self._names = names
         self._semantics = semantics
-        self._other_repairs = _other_repairs([obligation for obligation, _ in to_ask], semantics)
         self._family = ""
         self._unexplained = dict(TERMS)
         self._parts: dict[str, list[Statement]] = defaultdict(list)
@@ -178,14 +178,10 @@ class _Statements(_Questions):
         super().repeat_first_failure()
 
     def last_line(self, tally: Tally, restrictions: Sequence[Restriction]) -> str:
-        """Return the counts, whose form up to the first comma is released, and the restrictions of the whole run."""
+        """Return the counts, whose form up to the first comma is released, and the restrictions."""
         counts = tally.sentence.rpartition(", ")[0]
-        chosen = ["only the proofs that you named were run"] * bool(self._names)
-        if self._other_repairs:
-            used = [f"the {family} proofs use {repairs}" for family, repairs in self._other_repairs.items()]
-            chosen.append(f"instead of --semantics {spelled(semantics_name(self._semantics))}, {listed(used)}")
-        chosen += [str(each) for each in restrictions if each.what == ONE_SOLVER]
-        return "; ".join([f"{counts}, counting solver queries", *chosen, "this checks the reference, not your code"])
+        named = ["only the proofs that you named were run"] * bool(self._names)
+        return "; ".join([f"{counts}, counting solver queries", *named, *map(str, restrictions)])
 
     def _enter(self, family: str) -> None:
         """Print the limits and the new terms of the last family, and the subject of the next one."""
@@ -239,20 +235,24 @@ def _spelled(name: str) -> str:
     return name if spelled("seed") == "seed" else name.replace(", seed: ", ", original: ")
 
 
-def needs_more_repairs(obligation: Obligation, semantics: Semantics | Repairs) -> bool:
-    """Return whether an obligation needs repaired-2 or later, and so says nothing about the chosen repairs."""
-    return obligation.name.startswith(f"{OPERATION_VOTES}: ") and semantics not in (REPAIRED_2, REPAIRED_3)
+def _families(asked: Sequence[Obligation]) -> set[str]:
+    return {obligation.name.partition(":")[0] for obligation in asked}
 
 
-def _other_repairs(asked: Sequence[Obligation], semantics: Semantics | Repairs) -> dict[str, str]:
-    """Return the families of these obligations that do not use the chosen repairs, and what each uses instead."""
-    families = {obligation.name.partition(":")[0] for obligation in asked}
-    chosen = semantics_name(semantics)
-    return {family: used for family, used in OWN_REPAIRS.items() if family in families and used != chosen}
+def needs_more_repairs(asked: Sequence[Obligation], semantics: Semantics | Repairs) -> bool:
+    """Return whether all obligations need repaired-2 or later, and so say nothing about the chosen repairs."""
+    return _families(asked) == {OPERATION_VOTES} and semantics not in (REPAIRED_2, REPAIRED_3)
 
 
-def _repair_restrictions(asked: Sequence[Obligation], semantics: Semantics | Repairs) -> list[Restriction]:
-    return [Restriction(f"{family} only under {used}") for family, used in _other_repairs(asked, semantics).items()]
+def _other_repairs(asked: Sequence[Obligation], semantics: Semantics | Repairs) -> Iterator[Restriction]:
+    """Name the families of these obligations that do not use the chosen repairs, and what each uses instead."""
+    for family, used in OWN_REPAIRS.items():
+        if family in _families(asked) and used != semantics_name(semantics):
+            yield Restriction(f"{family} only under {used}")
+
+
+def _one_solver(solvers: Sequence[Solver]) -> list[Restriction]:
+    return [Restriction("only one solver", f"--solver {solvers[0]}")] if len(solvers) == 1 else []
 
 
 def _restrictions(
@@ -260,14 +260,13 @@ def _restrictions(
 ) -> Iterator[Restriction]:
     if names:
         yield Restriction("only the named obligations", " ".join(map(quoted, names)))
-    yield from _repair_restrictions(asked, semantics)
+    yield from _other_repairs(asked, semantics)
     for family, rest in NOT_PROVED.items():
-        if any(obligation.name.startswith(f"{family}: ") for obligation in asked):
+        if family in _families(asked):
             yield Restriction(f"{family}: {rest}")
-    if semantics == REPAIRED_3 and any(obligation.name.startswith(f"{OPERATION_VOTES}: ") for obligation in asked):
+    if semantics == REPAIRED_3 and OPERATION_VOTES in _families(asked):
         yield Restriction(f"{OPERATION_VOTES}: only tested under repaired-3 are {ONLY_TESTED}")
-    if len(solvers) == 1:
-        yield Restriction(ONE_SOLVER, f"--solver {solvers[0]}")
+    yield from _one_solver(solvers)
     if semantics_name(semantics) != semantics_name(REPAIRED):
         yield Restriction("other repairs than the default", f"--semantics {semantics_name(semantics)}")
 
@@ -292,7 +291,7 @@ def export(
         if_sat = "undecided, because the script abstracts from definitions" if obligation.refinement else "refuted"
         head = f"; {obligation.name}\n; unsat: proved, sat: {if_sat}\n"
         (directory / f"{number:04}-{name}.smt2").write_text(head + text)
-    restrictions = _repair_restrictions(asked, semantics)
+    restrictions = [*_other_repairs(asked, semantics)]
     if as_json:
         report = {"command": "prove --smt2", "directory": str(directory), "scripts": len(asked)}
         click.echo(json.dumps(report | {"restrictions": restrictions_json(restrictions)}))
