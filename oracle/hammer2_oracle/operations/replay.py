@@ -6,6 +6,7 @@ layer alone, and needs no disk. It stops at the first difference, after which th
 """
 
 from collections.abc import Callable, Coroutine, Sequence
+from inspect import signature
 from typing import Any, Final, TypeAlias
 
 from icontract import ViolationError
@@ -13,13 +14,14 @@ from msgspec import UNSET, Struct
 
 from hammer2_cluster.core.enforcement import Kind
 from hammer2_cluster.core.outcomes import Fatal
-from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
+from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, snapshot, topology
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Cluster, Inode, Iocb
-from hammer2_cluster.original.snapshot import snapshot
+from hammer2_cluster.original.sequential import Sequential
 from hammer2_oracle.operations.changes import Watch
 from hammer2_oracle.operations.record import (
+    OPERATIONS,
     STEPS,
     AnyCall,
     LoadResult,
@@ -33,6 +35,16 @@ from hammer2_spec.original.semantics import SEED, Semantics, is_repaired
 
 Args: TypeAlias = Any
 """A strict record whose class depends on the operation."""
+
+
+_MODULES: Final = {
+    op: module
+    for module in (accessors, data, life_cycle, locking, lookups, modifying, snapshot, topology)
+    for op in OPERATIONS
+    if getattr(vars(module).get(op), "__module__", None) == module.__name__
+}
+"""The module that defines each operation."""
+_PARAMETERS: Final = {op: [*signature(getattr(module, op)).parameters] for op, module in _MODULES.items()}
 
 
 class Divergence(Struct):
@@ -97,6 +109,23 @@ def runner_for(chains: ChainLayer, semantics: Semantics, *, accepts_misuse: bool
     return Waiving(chains, semantics, waived)
 
 
+def arguments_of(op: str, args: Args, world: RecordedWorld, on: Sequential, **others: object) -> tuple[object, ...]:
+    """Convert recorded arguments to those of the reference's function. ``others`` are those that no record has."""
+
+    def argument(name: str) -> object:
+        if name == "key" and op == "rename":
+            return None if args.bref is None else (args.bref.key, args.bref.keybits)
+        if name in ("cluster", "ocluster", "supplied", "cparent"):
+            number = args.cparent if name == "cparent" else args.cluster
+            return None if number is None else world.clusters[number]
+        if look_up := {"chain": world.chain, "ip": world.inode, "pmp": world.pfs}.get(name):
+            return look_up(getattr(args, name))
+        return unrecorded[name] if name in unrecorded else getattr(args, name)
+
+    unrecorded = {"on": on, "semantics": on.semantics, **others}
+    return tuple(map(argument, _PARAMETERS[op]))
+
+
 class Replay:
     """Performs operations on a recorded state, over a chain layer that replays the recorded effects."""
 
@@ -142,10 +171,19 @@ class Replay:
         if self._uses_freed(args):
             return "uaf", UNSET
         try:
-            result = OPERATE[op](self, args)
+            result = self.operate(op, args)
         except (Fatal, ViolationError) as end:
             return outcome_of(end), UNSET
         return "ok", result_record(op, result)
+
+    def operate(self, op: str, args: Args) -> Args:
+        """Call the function of an operation, and return its result."""
+        if op == "env":
+            return self.environment(args)
+        if op == "load_async":
+            return self.load_async(args)
+        started = getattr(_MODULES[op], op)(*arguments_of(op, args, self.world, self.on))
+        return self.run(started) if isinstance(started, Coroutine) else started
 
     def changes(self) -> State:
         """Return the changes since the previous call."""
@@ -175,20 +213,8 @@ class Replay:
         return self.run(operation(self.on, *clusters, args.key_next, args.key_beg, args.key_end, args.flags))
 
     def create(self, args: Args) -> Args:
-        """Perform create."""
-        return self.run(
-            topology.create(
-                self.on,
-                self.world.pfs(args.pmp),
-                self.cluster(args.cparent),
-                self.cluster(args.cluster),
-                args.key,
-                args.keybits,
-                args.type,
-                args.bytes,
-                args.flags,
-            )
-        )
+        """Perform create. Kept for released programs, like ``scan`` and ``inode``."""
+        return self.operate("create", args)
 
     def load_async(self, args: Args) -> LoadResult:
         """Perform load_async, and return the record of its control block."""
@@ -205,71 +231,6 @@ class Replay:
         """Look up an inode."""
         return self.world.inode(number)
 
-
-def _rename(replay: Replay, args: Args) -> Args:
-    key = None if args.bref is None else (args.bref.key, args.bref.keybits)
-    return topology.rename(replay.on, replay.cluster(args.cparent), replay.cluster(args.cluster), args.flags, key)
-
-
-def _resize(replay: Replay, args: Args) -> Args:
-    parent = replay.cluster(args.cparent)
-    cluster = replay.cluster(args.cluster)
-    return modifying.resize(replay.on, replay.inode(args.ip), parent, cluster, args.nradix, args.flags)
-
-
-OPERATE: Final[dict[str, Callable[[Replay, Args], object]]] = {
-    "env": Replay.environment,
-    "need_resize": lambda replay, args: accessors.need_resize(
-        replay.cluster(args.cluster), args.bytes, replay.on.semantics
-    ),
-    "type": lambda replay, args: accessors.type(replay.cluster(args.cluster)),
-    "modified": lambda replay, args: accessors.modified(replay.cluster(args.cluster)),
-    "bref": lambda replay, args: accessors.bref(replay.cluster(args.cluster)),
-    "isunlinked": lambda replay, args: accessors.isunlinked(replay.cluster(args.cluster), replay.on.semantics),
-    "set_chainflags": lambda replay, args: accessors.set_chainflags(
-        replay.cluster(args.cluster), args.flags, replay.on.semantics
-    ),
-    "clr_chainflags": lambda replay, args: accessors.clr_chainflags(
-        replay.cluster(args.cluster), args.flags, replay.on.semantics
-    ),
-    "setflush": lambda replay, args: replay.run(accessors.setflush(replay.on, replay.cluster(args.cluster))),
-    "setmethod_check": lambda replay, args: accessors.setmethod_check(
-        replay.on, replay.cluster(args.cluster), args.check_algo
-    ),
-    "from_chain": lambda replay, args: life_cycle.from_chain(replay.on, replay.world.chain(args.chain)),
-    "ref": lambda replay, args: replay.run(life_cycle.ref(replay.on, replay.cluster(args.cluster))),
-    "drop": lambda replay, args: replay.run(life_cycle.drop(replay.on, replay.cluster(args.cluster))),
-    "wait": lambda replay, args: life_cycle.wait(replay.on, replay.cluster(args.cluster)),
-    "copy": lambda replay, args: replay.run(life_cycle.copy(replay.on, replay.cluster(args.cluster))),
-    "resolve": lambda replay, args: locking.resolve(replay.on, replay.cluster(args.cluster)),
-    "lock": lambda replay, args: replay.run(locking.lock(replay.on, replay.cluster(args.cluster), args.how)),
-    "unlock": lambda replay, args: replay.run(locking.unlock(replay.on, replay.cluster(args.cluster))),
-    "resize": lambda replay, args: replay.run(_resize(replay, args)),
-    "modify": lambda replay, args: replay.run(modifying.modify(replay.on, replay.cluster(args.cluster), args.flags)),
-    "modify_ip": lambda replay, args: replay.run(
-        modifying.modify_ip(replay.on, replay.inode(args.ip), replay.cluster(args.cluster), args.flags)
-    ),
-    "modsync": lambda replay, args: replay.run(modifying.modsync(replay.on, replay.cluster(args.cluster))),
-    "lookup_init": lambda replay, args: replay.run(
-        lookups.lookup_init(replay.on, replay.cluster(args.cparent), args.flags)
-    ),
-    "lookup_done": lambda replay, args: replay.run(lookups.lookup_done(replay.on, replay.cluster(args.cparent))),
-    "lookup": lambda replay, args: replay.scan(lookups.lookup, args, replay.cluster(args.cparent)),
-    "next": lambda replay, args: replay.scan(
-        lookups.next, args, replay.cluster(args.cparent), replay.cluster(args.cluster)
-    ),
-    "parent": lambda replay, args: replay.run(lookups.parent(replay.on, replay.cluster(args.cluster))),
-    "create": Replay.create,
-    "rename": lambda replay, args: replay.run(_rename(replay, args)),
-    "delete": lambda replay, args: replay.run(
-        topology.delete(replay.on, replay.cluster(args.cparent), replay.cluster(args.cluster), args.flags)
-    ),
-    "snapshot": lambda replay, args: replay.run(snapshot(replay.on, replay.cluster(args.cluster), args.name)),
-    "rdata": lambda replay, args: data.rdata(replay.cluster(args.cluster)),
-    "wdata": lambda replay, args: data.wdata(replay.cluster(args.cluster)),
-    "load_async": Replay.load_async,
-}
-"""The function that performs each operation of a trace."""
 
 _OP: Final = {cls: op for op, cls in STEPS.items()}
 

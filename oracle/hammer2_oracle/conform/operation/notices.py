@@ -19,7 +19,7 @@ from hammer2_oracle.conform.operation.states import compare_values, maximal_runs
 from hammer2_oracle.conform.port.messages import AskedCall, Delivered, Flushing, IoDone, Notice, Returned
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import RecordedWorld, blockref_record, number, pack
-from hammer2_oracle.operations.replay import OPERATE, Replay
+from hammer2_oracle.operations.replay import Replay
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, OFF_MASK_RADIX, Error
 
@@ -151,7 +151,7 @@ def predicted(case: OperationCase, semantics: Semantics) -> Notices:
     if op == "load_async":
         load_async(replay.on, replay.cluster(args.cluster), layer.deliver, layer)
         layer.end_reads()
-    elif isinstance(result := OPERATE[op](replay, args), int):
+    elif isinstance(result := replay.operate(op, args), int):
         layer.said.append(Returned(int(result)))
     notices = Notices()
     for said in layer.said:

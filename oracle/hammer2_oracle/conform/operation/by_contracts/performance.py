@@ -32,6 +32,7 @@ from hammer2_oracle.conform.port.messages import Done
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.changes import look
 from hammer2_oracle.operations.recorded import number as number_of
+from hammer2_oracle.operations.replay import arguments_of
 from hammer2_proofs.original.operations.chain_model import Misuse
 from hammer2_proofs.original.operations.judge import parameters
 from hammer2_spec.original.breach import Breach, Holds
@@ -76,21 +77,14 @@ class Performance:
         self.edits: Final[dict[int, tuple[records.ChainChange, bytearray | None]]] = {}
         """The port's own changes of each chain, with its earlier data."""
         operation = CALLS[case.question.op].operation
-        self._arguments: Final = tuple(map(self._argument, parameters(operation)))
+        args = msgspec.convert(case.question.args, records.STEPS[case.question.op].__annotations__["args"])
+        self._arguments: Final = arguments_of(
+            case.question.op, args, self._model.world, self.below.on, callback=lambda _: None, ptr=self.below.ptr
+        )
         contracts: Contracts = vars(operation)["contracts"]
         self._checks, self._values = contracts.enter(self._arguments, {})
         if case.question.op == "from_chain":  # the cluster takes over the caller's reference and lock
             self.below.log.gains.append((self._values["chain"], 1, 1))
-
-    def _argument(self, name: str) -> object:
-        arguments, world = self._question.args, self._model.world
-        if name == "key" and "bref" in arguments:
-            return arguments["bref"] and (arguments["bref"]["key"], arguments["bref"]["keybits"])
-        if look_up := {"chain": world.chain, "ip": world.inode, "pmp": world.pfs}.get(name):
-            return look_up(arguments[name])
-        objects = {"on": self.below.on, "semantics": self.below.on.semantics, "ptr": self.below.ptr}
-        clusters = dict.fromkeys(("cluster", "ocluster", "supplied"), self.cluster) | {"cparent": self.cparent}
-        return {**arguments, **objects, **clusters, "callback": lambda _: None}[name]
 
     def run_the_reference(self) -> ModelledCase:
         """Make the call without a port, and return the case with these calls and this result as the expected ones.
