@@ -7,7 +7,6 @@ operations become ``env`` steps, so that a replay reaches the same state without
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from functools import cache
 from typing import Any, Final, TypeAlias, cast
 
 from msgspec import UNSET, UnsetType, structs
@@ -71,13 +70,7 @@ CALLS: Final[dict[str, Callable[..., records.AnyCall]]] = {
     "vsetisdirty": lambda ip: records.Vsetisdirty(ip.id),
     "dirhash": lambda name: records.Dirhash(len(name.encode())),
     "inode_create": lambda hmp, name, flags: records.InodeCreate(
-        f"iroot:{hmp}",
-        VDIR,
-        0o755,
-        len(name.encode()),
-        None,
-        flags,
-        records.InodeCreated(ip=None, error=0, cluster=None),
+        f"iroot:{hmp}", VDIR, 0o755, len(name.encode()), None, flags, _MADE
     ),
     "inode_unlock_ex": lambda ip, k: records.InodeUnlockEx(ip.id, k.id),
     "uuidgen": lambda chain, offset: records.Uuidgen(chain.id, offset, 1, records.Filled(byte=0)),
@@ -315,7 +308,7 @@ class Recording:
         state = self._watch.changes()
         if self.whole:
             self._steps.append(
-                cls(args=_type_of_args(cls)(**args), outcome=outcome, calls=calls, state=state, **result)
+                cls(args=cls.__annotations__["args"](**args), outcome=outcome, calls=calls, state=state, **result)
             )
 
     def _current_world(self) -> records.World:
@@ -347,11 +340,6 @@ class Recording:
         """Return the recorded trace."""
         assert self._world is not None  # noqa: S101 - every program has an operation
         return records.Trace(name, "multi", self._world, self._steps)
-
-
-@cache
-def _type_of_args(step: type[Any]) -> Any_:
-    return next(field.type for field in structs.fields(step) if field.name == "args")
 
 
 def _runs(poke: list[tuple[int, int, int, int]]) -> list[tuple[int, int, int, int]]:

@@ -28,6 +28,7 @@ from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, Message, OperationQuestion
 from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.kind import in_words
 from hammer2_oracle.operations.picture import flag_names
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.original.semantics import Semantics
@@ -159,9 +160,7 @@ def _with_flag_names(owner: str, field: str, value: object) -> str:
     return " ".join([in_json(value), *names])
 
 
-def in_json(value: object) -> str:
-    """Format a wire value."""
-    return "nothing" if value is None else msgspec.json.encode(value).decode()
+in_json: Final = in_words
 
 
 SAID: Final = {said: call for call, said in ASKED.items()}

@@ -9,11 +9,11 @@ from itertools import groupby
 from operator import itemgetter
 from typing import Any, Final, TypeVar
 
-import msgspec
 from msgspec import UNSET, structs
 
 from hammer2_oracle.conform.port.messages import AskedCall, GivenWorld
 from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.kind import plain
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.vocabulary import INODE_BYTES
 
@@ -91,10 +91,10 @@ def compare_states(before: GivenWorld, expected: records.State, got: records.Sta
     for kind, objects in initial.items():
         right, other = getattr(expected, kind) or {}, getattr(got, kind) or {}
         for number in sorted(right.keys() | other.keys()):
-            old = _plain(objects.get(number))
-            results = (_overlaid(old, _plain(changes.get(number))) for changes in (right, other))
+            old = plain(objects.get(number))
+            results = (_overlaid(old, plain(changes.get(number))) for changes in (right, other))
             compare_values(f"state.{kind}[{number}]", *results)
-    raise Diverged("state", _plain(expected), _plain(got))
+    raise Diverged("state", plain(expected), plain(got))
 
 
 def _overlaid(old: object, change: object) -> object:
@@ -107,7 +107,7 @@ def compare_values(path: str, expected: object, got: object) -> None:
     """Compare two values of the protocol. Raise Diverged with the path of the innermost part that differs."""
     if expected == got:
         return
-    expected, got = _plain(expected), _plain(got)
+    expected, got = plain(expected), plain(got)
     if isinstance(expected, dict) and isinstance(got, dict):
         for key in expected | got:
             compare_values(f"{path}.{key}", expected.get(key, UNSET), got.get(key, UNSET))
@@ -137,7 +137,3 @@ def _byte_at(runs: Iterable[tuple[int, int]], offset: int) -> int | None:
             return byte
         offset -= count
     return None
-
-
-def _plain(value: object) -> Any:  # noqa: ANN401 - any JSON
-    return None if value is UNSET else msgspec.to_builtins(value)
