@@ -4,7 +4,6 @@ import lzma
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-import msgspec
 from msgspec import structs
 
 from hammer2_oracle.conform.operation.case import OperationCase
@@ -16,7 +15,7 @@ from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import Trace
 from hammer2_oracle.operations.recorder import record_case
 from hammer2_oracle.operations.replay import check_trace
-from hammer2_oracle.vectors.covering_traces import BranchWatch, alone, reachable_branches
+from hammer2_oracle.vectors.covering_traces import BranchWatch, adding_branches, alone, reachable_branches
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.original.operations.search import Case, Coverage, World, runs
@@ -62,21 +61,8 @@ def covering_runs(kept: Sequence[Trace], semantics: Semantics, most_bad: int) ->
 
 def covering_recordings(kept: Sequence[Trace], semantics: Semantics) -> list[Trace]:
     """Return recordings of the original that agree with the semantics and add coverage to ``kept``."""
-    ways = reachable_branches(semantics)
-
-    def work() -> list[int]:
-        watch = BranchWatch(kept, semantics, ways)
-        found = []
-        for n, line in enumerate(_recorded()):
-            if watch.has_seen_all:
-                break
-            if check_trace(decode(line), semantics) is None and watch.took_new_branch():
-                found.append(n)
-            watch.forget()
-        return found
-
-    wanted = set(in_subprocess(work))
-    return [decode(line) for n, line in enumerate(_recorded()) if n in wanted]
+    agreeing = (trace for trace in map(decode, _recorded()) if check_trace(trace, semantics) is None)
+    return adding_branches(kept, semantics, agreeing)
 
 
 def _recorded() -> Iterator[bytes]:
@@ -89,21 +75,15 @@ def covering_operations(kept: Sequence[Trace], semantics: Semantics, cases: Sequ
 
     The original aborts many programs early, so it reaches these states only when started in them.
     """
-    ways = reachable_branches(semantics)
 
-    def work() -> list[bytes]:
-        watch = BranchWatch(kept, semantics, ways)
-        found = []
-        for name, performance in () if watch.has_seen_all else _performances(cases):
+    def candidates() -> Iterator[Trace]:
+        for name, performance in _performances(cases):
             for edit, question in edited(performance.question):
                 right = right_for(semantics, performance._replace(question=question)) if edit else performance
-                watch.forget()  # ignore the branches taken during setup
-                single = None if right is None else alone(right, semantics, name + edit)
-                if single is not None and watch.took_new_branch():
-                    found.append(msgspec.json.encode(single))
-        return found
+                if right and (single := alone(right, semantics, name + edit)):
+                    yield single
 
-    return [decode(line) for line in in_subprocess(work)]
+    return adding_branches(kept, semantics, candidates())
 
 
 def _performances(cases: Sequence[Case]) -> Iterator[tuple[str, OperationCase]]:
