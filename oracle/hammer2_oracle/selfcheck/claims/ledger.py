@@ -92,6 +92,11 @@ def _check(name: str, says: str, step: str) -> Check:
     return Check(means_of(step), name, says, step)
 
 
+def _cited(function: Callable[..., object], name: str, step: str) -> tuple[tuple[str, ...], Check]:
+    """Return the claims that a property's docstring cites, and the check of that property."""
+    return _claims_cited_by(function), _check(name, _statement_of(function), step)
+
+
 class Outcome(Enum):
     """The latest result of a check."""
 
@@ -152,7 +157,7 @@ def _decision_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     yield of_resolve, _check("equivalence", "The code of resolve equals its specification.", "proofs")
     yield ("C34",), _check("quorum", "The count of votes meets its specification.", "quorum")
     for function in (prop.holds for prop in vote_properties.PROPERTIES):
-        yield _claims_cited_by(function), _check(function.__name__, _statement_of(function), "votes")
+        yield _cited(function, function.__name__, "votes")
 
 
 def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
@@ -163,10 +168,7 @@ def _operation_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     users = CLUSTER, Path(cluster_rules.__file__).with_name("effects"), paths.RESULTS.parent / "original/operations"
     used = {name for folder in users for name in _used_attributes(folder, "rules")}
     for function in (function for function in _functions(cluster_rules) if function.__name__ in used):
-        yield (
-            _claims_cited_by(function),
-            _check(function.__name__, _statement_of(function), "operations"),
-        )
+        yield _cited(function, function.__name__, "operations")
     stored = tomllib.loads(CONTRACTS.read_text())
     for module in OPERATIONS:
         for name, function in vars(import_module(f"hammer2_cluster.original.{module}")).items():
@@ -212,17 +214,14 @@ def _protocol_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
         for function in filter(explored.__contains__, _functions(module)):
             name = stable_name(function).replace(" ", "_")
             step = explored[function]
-            yield _claims_cited_by(function), _check(name, _statement_of(function), step)
+            yield _cited(function, name, step)
     for function in filter(proved.__contains__, _functions(inductive)):
-        yield (
-            _claims_cited_by(function),
-            _check(stable_name(function).replace(" ", "_"), _statement_of(function), "protocol-proofs"),
-        )
+        yield _cited(function, stable_name(function).replace(" ", "_"), "protocol-proofs")
 
 
 def _survival_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     for function in (*survival.THEOREM, *mounting_model.THEOREM, *snapshots.THEOREM):
-        yield _claims_cited_by(function), _check(function.__name__, _statement_of(function), "survival")
+        yield _cited(function, function.__name__, "survival")
 
 
 def _sync_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
@@ -236,10 +235,7 @@ def _schedule_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
     from hammer2_proofs.store.schedules.judge import SENTENCES
 
     for function in SENTENCES:
-        yield (
-            _claims_cited_by(function),
-            _check(function.__name__, _statement_of(function), "schedules"),
-        )
+        yield _cited(function, function.__name__, "schedules")
 
 
 def _state_machine_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
@@ -248,10 +244,7 @@ def _state_machine_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
 
     for method in (member for owner in (*System.__mro__, Clients) for member in vars(owner).values()):
         if isinstance(method, FunctionType) and _claims_cited_by(method):
-            yield (
-                _claims_cited_by(method),
-                _check(method.__qualname__, _statement_of(method), "state-machine"),
-            )
+            yield _cited(method, method.__qualname__, "state-machine")
 
 
 def _test_checks() -> Iterator[tuple[tuple[str, ...], Check]]:
