@@ -6,7 +6,7 @@ renumber them by rank. The *wide* ones use 32-bit epochs and sequence numbers.
 """
 
 import inspect
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from inspect import isfunction
 from types import FunctionType
@@ -16,6 +16,7 @@ from hammer2_oracle.protocol.following import MODULES, WIDE_NUMBERS, Index, Rule
 from hammer2_oracle.protocol.record import Cluster
 from hammer2_oracle.records.branch_coverage import HOOK, Branch, Conditions
 from hammer2_proofs.replication.protocol.folding import called, folded
+from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_spec.replication.protocol.state import State
 
 
@@ -35,15 +36,14 @@ class Branches:
     def _functions(self) -> list[FunctionType]:
         """Return the functions that the actions call, directly or not, in source order."""
         modules = [module.__name__ for module in MODULES]
-        waiting = list(self._steps)
-        seen = set[FunctionType]()
-        while waiting:
-            function = waiting.pop()
-            if function not in seen and function.__module__ in modules:
-                seen.add(function)
-                names = called(folded(inspect.getsource(function)))
-                waiting += [function.__globals__[name] for name in names if isfunction(function.__globals__.get(name))]
-        return sorted(seen, key=lambda function: (modules.index(function.__module__), function.__code__.co_firstlineno))
+
+        def callees(function: FunctionType) -> Iterator[FunctionType]:
+            named = map(function.__globals__.get, called(folded(inspect.getsource(function))))
+            return (callee for callee in named if isfunction(callee) and callee.__module__ in modules)
+
+        actions = (step for step in self._steps if step.__module__ in modules)
+        used = breadth_first(actions, callees, key=id)
+        return sorted(used, key=lambda function: (modules.index(function.__module__), function.__code__.co_firstlineno))
 
     @cached_property
     def _narrow(self) -> Mapping[Step, Step]:

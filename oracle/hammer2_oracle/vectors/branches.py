@@ -20,6 +20,7 @@ from hammer2_oracle.records.branch_coverage import HOOK, Conditions
 from hammer2_proofs.original.operations.mutation import code_of, coverage_of, ways_through
 from hammer2_proofs.original.operations.probes import Place, Way
 from hammer2_proofs.replication.protocol.folding import called, folded
+from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_proofs.support.rebinding import rebound
 from hammer2_spec.original.semantics import REPAIRED, Semantics
 
@@ -171,13 +172,7 @@ def decision_branches(vectors: Sequence[Vector], semantics: Semantics) -> dict[s
         if isfunction(member) and member.__module__ == module.__name__
     }
     trees = {name: folded(inspect.getsource(function), "semantics", switches) for name, function in functions.items()}
-    waiting = ["resolve"]
-    used = set[str]()
-    while waiting:
-        name = waiting.pop()
-        if name in trees and name not in used:
-            used.add(name)
-            waiting += called(trees[name])
+    used = {*breadth_first(["resolve"], lambda name: trees.keys() & called(trees[name]), key=str)}
     watched = {
         (module.__name__, name): conditions.watched(function, trees[name])
         for name, function in functions.items()
