@@ -109,14 +109,9 @@ def resolve_vectors(semantics: Semantics, size: Size) -> list[Vector]:
     asked = [*campaigns.smoke(), *campaigns.small(2 if size == "full" else 1), *campaigns.edges(), *campaigns.rivals()]
     for count in range(3, MAXCLUSTER + 1) if size == "full" else (3, MAXCLUSTER):
         asked += covering(count)
-    exhaustive = len(asked)
     return [
-        vector(
-            configuration,
-            resolve(*configuration, semantics),
-            "a" if n < exhaustive and len(configuration.slots) <= 2 else "b",
-        )
-        for n, configuration in enumerate(dict.fromkeys(asked))
+        vector(configuration, resolve(*configuration, semantics), "a" if len(configuration.slots) <= 2 else "b")
+        for configuration in dict.fromkeys(asked)
     ]
 
 
