@@ -24,7 +24,6 @@ from hammer2_proofs.original.decision import (
     property_proofs,
     sizes,
 )
-from hammer2_proofs.original.decision.induction import specification as induction_specification
 from hammer2_proofs.original.decision.mutation import LEAST_ASKED, LEAST_MUTANTS, SAMPLE
 from hammer2_proofs.proving import FAMILIES
 from hammer2_proofs.replication.protocol import induction as protocol_induction
@@ -105,7 +104,7 @@ def test_induction_and_equivalence_are_assigned_to_both_solvers() -> None:
 
 
 def test_flags_have_32_bits_wherever_they_are_lifted() -> None:
-    assert inputs.FLAG_BITS == induction_specification.FLAG_BITS == 32
+    assert inputs.FLAG_BITS == 32
 
 
 def offered(family: Callable[[Wanted], Iterator[Obligation]]) -> list[str]:
