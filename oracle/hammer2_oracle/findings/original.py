@@ -323,20 +323,9 @@ def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str,
     """Return a finding as JSON, with its counterexamples."""
     row: dict[str, Any] = {"number": number, **finding._asdict()}
     if finding.repair in RESOLVE_REPAIRS:
-        row["broken"] = [
-            {
-                "property": row.prop.name,
-                "claims": row.prop.claims,
-                "example": stored_matrix.example_as_json(row.example),
-            }
-            for row in broken_without(stored, finding)
-        ]
+        row["broken"] = [*map(_shown_as_json, broken_without(stored, finding))]
         in_the_original = broken_in_the_original(stored, finding)
-        row["seed_example"] = in_the_original and {
-            "property": in_the_original.prop.name,
-            "claims": in_the_original.prop.claims,
-            "example": stored_matrix.example_as_json(in_the_original.example),
-        }
+        row["seed_example"] = in_the_original and _shown_as_json(in_the_original)
         row["broken_in_the_seed"] = [
             row["property"]
             for row in stored["rows"]
@@ -345,6 +334,11 @@ def _as_json(number: str, finding: Finding, stored: dict[str, Any]) -> dict[str,
     else:
         row["run"] = stored_trace(finding.repair)
     return row
+
+
+def _shown_as_json(shown: Shown) -> dict[str, Any]:
+    prop, example, _ = shown
+    return {"property": prop.name, "claims": prop.claims, "example": stored_matrix.example_as_json(example)}
 
 
 def _used(row: dict[str, Any]) -> set[str]:

@@ -20,6 +20,7 @@ from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_proofs.replication.protocol.findings import HOLDS, ORIGINAL_DEPTH
 from hammer2_proofs.replication.protocol.models import MECHANISMS_OF
+from hammer2_spec.original.decision.properties import sentence_of
 from hammer2_spec.original.findings import Finding
 from hammer2_spec.original.literal_findings import LITERAL_FINDINGS, NUMBERED, LiteralFinding
 from hammer2_spec.replication.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
@@ -174,12 +175,7 @@ def invariant_meanings(row: Row) -> Mapping[str, str]:
     functions: list[Callable[..., object]] = [*model.invariants, *(step.holds for step in model.step_invariants)]
     if model.goal:
         functions.append(model.goal)
-    return {stable_name(function): first_paragraph(function.__doc__) for function in functions}
-
-
-def first_paragraph(doc: str | None) -> str:
-    """Return a docstring's first paragraph on one line."""
-    return " ".join((doc or "").partition("\n\n")[0].split())
+    return {stable_name(function): sentence_of(function) for function in functions}
 
 
 def closes(row: Row, mechanism: str) -> bool:
@@ -238,7 +234,7 @@ class _InTheProtocol(Entry):
         actions = {action.name: action for action in protocol_findings.model_of(self.row).actions}
         ways = protocol_findings.ways({"also": [], **self.row})
         used = dict.fromkeys(name for way in ways for name, _ in (*way["steps"], *way.get("cycle", ())))
-        items = [f"- `{name}`: {first_paragraph(actions[name].step.__doc__)}" for name in used]
+        items = [f"- `{name}`: {sentence_of(actions[name].step)}" for name in used]
         lead = Shared(
             "In the repaired protocol, these actions mean:", "[The index](README.md#notation) explains the trace below."
         )
