@@ -100,7 +100,7 @@ def prove(
         return status
     printer.repeat_first_failure()
     if not verbose:  # the headings and the limits of the families have stated the others
-        restrictions = [*_other_repairs(asked, semantics), *_one_solver(solvers), ONLY_THE_REFERENCE]
+        restrictions = [*_other_repairs(asked, semantics), *_one_solver(solvers)]
     printer.screen.line(printer.last_line(tally, restrictions), "bold red" if status else "bold green")
     if again:
         printer.screen.line(f"Reproduce with: {again}")
@@ -181,7 +181,8 @@ class _Statements(_Questions):
         """Return the counts, whose form up to the first comma is released, and the restrictions."""
         counts = tally.sentence.rpartition(", ")[0]
         named = ["only the proofs that you named were run"] * bool(self._names)
-        return "; ".join([f"{counts}, counting solver queries", *named, *map(str, restrictions)])
+        scope = "this checks the reference, not your code"  # ONLY_THE_REFERENCE would call a proof a test
+        return "; ".join([f"{counts}, counting solver queries", *named, *map(str, restrictions), scope])
 
     def _enter(self, family: str) -> None:
         """Print the limits and the new terms of the last family, and the subject of the next one."""
