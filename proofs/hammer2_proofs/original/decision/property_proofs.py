@@ -2,8 +2,7 @@
 
 A property is proved for 8 slots and for none. That covers the sizes between, because a trailing absent slot changes
 nothing (``sizes``). The proofs use the specification, which equals the implementation (``equivalence``), and abstract
-the vote counts where possible (``counting``). Independence of slot order is proved for any size by ``symmetry``,
-and ``positions`` uses it to spare cases.
+the vote counts where possible (``counting``). Independence of slot order is proved for any size by ``symmetry``.
 
 A counterexample is minimized by its number of slots, then pfs_nmasters, the previous focus, each slot's type, tid and
 error, and the flags. CPython reproduces it before it is reported.
@@ -33,7 +32,7 @@ from hammer2_proofs.engines.smt.obligations import (
     discharge,
 )
 from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, Value, concrete, conjunction, equal, negation
-from hammer2_proofs.original.decision import counting, positions, symmetry
+from hammer2_proofs.original.decision import counting, symmetry
 from hammer2_proofs.original.decision.counting import Counts
 from hammer2_proofs.original.decision.examples import Example, drawn, judge
 from hammer2_proofs.original.decision.inputs import Inputs, any_configuration, any_semantics
@@ -339,13 +338,7 @@ class Judgement(NamedTuple):
 
 def proved(prop: AnyProperty, semantics: Semantics, timeout: float = TIMEOUT_SECONDS) -> Judgement:
     """Try to prove a property, with ``timeout`` CPU seconds per query. A failure is UNDECIDED, never REFUTED."""
-    implied = tuple(
-        f", case {case}"
-        for case in cases(prop, MAXCLUSTER)
-        if prop.holds is not the_order_of_slots_decides_only_between_equals
-        and positions.follows_from_the_previous_case(prop, semantics, case)
-    )
-    for obligation in obligations(prop, semantics, lambda name: not name.endswith(implied)):
+    for obligation in obligations(prop, semantics):
         result = discharge(replace(obligation, reproduce=None), timeout=timeout)
         if result.status is not Status.PROVED:
             return Judgement(PropertyStatus.UNDECIDED, detail=f"{result.name}: {result.status.value} {result.detail}")

@@ -1,4 +1,4 @@
-"""One position stands for the others only where both the decision and the property are proved to be symmetric."""
+"""The proofs notice a property or a decision that depends on the position of a slot."""
 
 from dataclasses import replace
 
@@ -7,25 +7,15 @@ import pytest
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.original.decision import matrix, symmetry
-from hammer2_proofs.original.decision.positions import follows_from_the_previous_case
 from hammer2_proofs.original.decision.property_proofs import PropertyStatus, proved
 from hammer2_spec.original.decision.properties import PROPERTIES
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, parse
+from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2
 
 pytestmark = pytest.mark.slow
 [ADDED] = (prop for prop in PROPERTIES if prop.name == "an_added_slave_takes_nothing_away")
 
 CHOSEN = "choose(slots, pfs_nmasters, prior, flags, agreed, semantics)"
 CHOICE = f"return {CHOSEN}"
-
-
-def test_only_the_first_position_needs_its_own_proof():
-    assert [case for case in ADDED.cases if not follows_from_the_previous_case(ADDED, REPAIRED, case)] == [0]
-
-
-@pytest.mark.parametrize("semantics", ["original", "repaired,-ranked_roots"])
-def test_no_position_is_spared_if_the_order_of_slots_matters(semantics):
-    assert not follows_from_the_previous_case(ADDED, parse(semantics), 1)
 
 
 def slot_two_stays_empty(first, _verdict, second, _then):
