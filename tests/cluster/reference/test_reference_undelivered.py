@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from hammer2_cluster.reference import FILE_NAME, UnknownOutcomeError, WouldBlockError
+from hammer2_cluster.reference import FILE_NAME, UnknownOutcomeError, WouldBlockError, operations
 from hammer2_cluster.reference.inspection import ClusterOnImages, StrictCluster, disks_of
 from hammer2_proofs.original.interleavings.cluster.trees.calls import make
 from hammer2_proofs.original.interleavings.cluster.trees.choices import changes_of
@@ -65,3 +65,20 @@ def test_no_node_stores_an_undelivered_change(is_late, links):
     assert {change.path[0] == ROOT for change in changes} == {False, True}
     for change in changes:
         leave_undelivered(change, late_for_the_next_session=is_late, links=links)
+
+
+@pytest.mark.parametrize("links", [False, True])
+def test_a_late_node_that_refuses_an_edit_of_the_root_keeps_its_vote(links):
+    with StrictCluster(len(MASTERS), links=links) as cluster:
+        reader = cluster.lock_read_only(1)
+        directory = cluster.lock_directory(0)
+        directory.entries()  # waits at the reader's node
+        assert cluster.late_nodes == [LATE]
+        assert directory.call(operations.modify, directory.cluster, 0) == 0
+        cluster.fail(FAILED, during="write")
+        with pytest.raises(UnknownOutcomeError):
+            directory.unlock()
+        cluster.reconnect(FAILED)
+        reader.unlock()  # the edit reaches the late node after its session has ended
+        assert cluster.nodes[LATE].tid == cluster.nodes[FAILED].tid != cluster.nodes[PROMPT].tid
+        assert cluster.resolve().quorum == (LATE, FAILED)

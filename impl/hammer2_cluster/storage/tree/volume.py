@@ -236,6 +236,8 @@ class Volume:
                 if chain.bref.type == BrefType.DATA:
                     self.buffered[chain.id] = chain
             chain.data = None
+            if chain.error == Error.INCOMPLETE:  # the fence has refused an edit under this lock, which is no damage
+                chain.error = Error.NONE
         self.drop(chain)
 
     async def load(self, chain: StoredChain) -> None:

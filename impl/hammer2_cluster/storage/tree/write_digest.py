@@ -73,7 +73,7 @@ class Journal:
         try:
             self._fence(chain)
         except Fenced:
-            chain.error = chain.error or Error.INCOMPLETE  # until it is loaded again
+            chain.error = chain.error or Error.INCOMPLETE  # until its last unlock
             raise
 
     def _note(self, chain: Chain, what: Callable[..., object]) -> None:
