@@ -13,14 +13,14 @@ from hammer2_cluster.original import life_cycle
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.replication.local import LABEL
 from hammer2_cluster.runners import threaded
-from hammer2_cluster.runners.node import Errand, Node
+from hammer2_cluster.runners.node import QUEUE_LIMIT, Errand, Node
 from hammer2_cluster.runners.nodes import Gone
 from hammer2_cluster.runners.threaded import Threads
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.files.pfs import assemble
 from hammer2_spec.original.semantics import REPAIRED
-from tests.support.sim_kit import FILES, devices_with, open_on, read_all
+from tests.support.sim_kit import FILES, BusyDevice, devices_with, open_on, read_all
 from tests.support.store_kit import problems, tree_of
 from tests.support.waiting import DEADLINE_SECONDS, wait_until
 
@@ -30,11 +30,10 @@ CLIENTS = 2
 class Running:
     """Three nodes with threads, and two clients that have the filesystem mounted."""
 
-    def __init__(self) -> None:
-        self.threads = Threads(3)
-        self.devices = [
-            FaultyDevice(device, node) for device, node in zip(devices_with(3), self.threads.nodes, strict=True)
-        ]
+    def __init__(self, limit: int) -> None:
+        self.threads = Threads(3, limit=limit)
+        self.disks = [BusyDevice(device) for device in devices_with(3)]
+        self.devices = [FaultyDevice(disk, node) for disk, node in zip(self.disks, self.threads.nodes, strict=True)]
         self.chains = open_on(self.devices, self.threads.nodes)
         straight = Sequential(self.chains, REPAIRED)
         root, _ = straight.run(assemble(straight, self.chains, LABEL))
@@ -81,6 +80,7 @@ class Running:
         """Check that the nodes are equal and undamaged."""
         self.threads.run(0, self.filesystems[0].flush())
         wait_until(lambda: not any(self.threads.nodes[n].owes for n in nodes))  # close would drop their queued steps
+        assert all(self.threads.nodes[n].connected for n in nodes)  # a disconnected node owes nothing either
         self.threads.close()
         volumes = [self.chains.volumes[n] for n in nodes]
         assert len({tree_of(volume) for volume in volumes if volume is not None}) == 1
@@ -100,10 +100,16 @@ def when(condition: Callable[[], object], action: Callable[[], None]) -> threadi
 
 
 @pytest.fixture
-def running() -> Iterator[Running]:
+def limit() -> int:
+    """The queues have no limit, because the machine's speed decides how far a node outside the quorum falls behind."""
+    return sys.maxsize
+
+
+@pytest.fixture
+def running(limit: int) -> Iterator[Running]:
     before = sys.getswitchinterval()
     sys.setswitchinterval(1e-5)
-    running = Running()
+    running = Running(limit)
     yield running
     running.threads.close()
     sys.setswitchinterval(before)
@@ -132,13 +138,20 @@ def test_nodes_run_a_step_concurrently_in_separate_threads(running: Running) -> 
 
 
 @pytest.mark.slow
-def test_slow_node_does_not_block_clients(running: Running) -> None:
-    running.devices[1].faults.append(Fault(Kind.SLOW, ticks=20, times=5))
-    running.load_all(10)
-    wait_until(lambda: not running.threads.nodes[1].owes)
+def test_slow_node_does_not_block_clients_and_catches_up(running: Running) -> None:
+    load_is_done, slow = threading.Event(), Fault(Kind.SLOW, ticks=20, times=5)
+    running.disks[1].meanwhile = lambda _call: load_is_done.wait()
+    running.devices[1].faults.append(slow)
+    try:
+        running.load_all(10)
+        assert running.threads.nodes[1].owes > 0
+    finally:
+        load_is_done.set()
     running.check_nodes((0, 1, 2))
+    assert slow.times == 0
 
 
+@pytest.mark.parametrize("limit", [QUEUE_LIMIT])  # the other two nodes are the quorum, so they keep up
 @pytest.mark.claims("C02", "C80")
 def test_hung_medium_affects_only_its_node(running: Running) -> None:
     running.devices[2].faults.append(Fault(Kind.HANG))
