@@ -64,7 +64,7 @@ def perform(asked: conform.Operation, below: conform.Below) -> conform.Performed
         raise NotImplementedError("shared locks are not ported yet")
     given = world_of(msgspec.convert(asked.world, GivenWorld, str_keys=True))
     world = Replay(given, SEMANTICS, Wired(given, below, asked.op), accepts_misuse=True)  # a port has no contracts
-    args = msgspec.convert(asked.args, records.STEPS[asked.op].__annotations__["args"])
+    args = records.decode_arguments(asked.op, asked.args)
     outcome, result = world.perform(asked.op, args, [])
     if how == "dies" and outcome != "ok":
         os.kill(os.getpid(), signal.SIGABRT)

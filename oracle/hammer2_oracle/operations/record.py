@@ -579,6 +579,11 @@ STEPS: Final = {
 } | {"env": _step("env", _strict("env_args", _ENVIRONMENT), None)}
 
 
+def decode_arguments(op: str, args: object) -> Any:  # noqa: ANN401 - each operation has its own class
+    """Convert the arguments of an operation from JSON values to their record. Raise msgspec.ValidationError."""
+    return msgspec.convert(args, STEPS[op].__annotations__["args"])
+
+
 if TYPE_CHECKING:
     AnyStep: TypeAlias = Step
 else:

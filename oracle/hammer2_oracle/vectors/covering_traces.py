@@ -61,7 +61,7 @@ def alone(performance: OperationCase, semantics: Semantics, name: str) -> record
     given = question.world
     clusters = [given.clusters.get(n, GONE) for n in range(given.next_cluster)]
     world = records.World(given.pmps, given.inodes, given.chains, clusters)
-    args = msgspec.convert(question.args, records.STEPS[question.op].__annotations__["args"])
+    args = records.decode_arguments(question.op, question.args)
     replay = Replay(RecordedWorld(world), semantics)
     try:
         outcome, result = replay.perform(question.op, args, calls)

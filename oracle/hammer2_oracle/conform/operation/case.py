@@ -7,7 +7,6 @@ starts. The *calls* are those that the operation makes of the chain layer, and t
 from collections.abc import Sequence
 from typing import Annotated, Any, Final, NamedTuple, Self
 
-import msgspec
 from msgspec import Meta, ValidationError
 
 from hammer2_oracle.conform.judging import is_real_pfs
@@ -103,7 +102,7 @@ def validate(question: OperationQuestion, calls: Sequence[records.AnyCall]) -> N
     if question.op not in records.OPERATIONS:
         raise ValidationError(f"Expected the name of an operation, got {question.op!r} - at `$.question.op`")
     try:
-        arguments = msgspec.convert(question.args, records.STEPS[question.op].__annotations__["args"])
+        arguments = records.decode_arguments(question.op, question.args)
     except ValidationError as error:
         raise ValidationError(f"{error}, in `$.question.args`") from None
     if any(chain.bytes > MAX_DATA for chain in world.chains):

@@ -142,7 +142,7 @@ def _performed(semantics: Semantics, performance: OperationCase) -> tuple[Listen
     world = world_of(question.world)
     layer = Listening(world)
     replay = Replay(world, semantics, layer, accepts_misuse=True)  # a port has no contracts
-    args = msgspec.convert(question.args, records.STEPS[question.op].__annotations__["args"])
+    args = records.decode_arguments(question.op, question.args)
     try:
         outcome, result = replay.perform(question.op, args, performance.calls)
     except Diverged:

@@ -7,7 +7,6 @@ A test case therefore lacks them too, and the reference runs again to predict th
 from itertools import zip_longest
 from typing import Any, Final, cast
 
-import msgspec
 from msgspec import structs
 
 from hammer2_cluster.core.outcomes import deref
@@ -147,7 +146,7 @@ def predicted(case: OperationCase, semantics: Semantics) -> Notices:
     layer = _Noticing(world)
     layer.expect(case.calls)
     replay = Replay(world, semantics, layer, accepts_misuse=True)
-    args = msgspec.convert(case.question.args, records.STEPS[op].__annotations__["args"])
+    args = records.decode_arguments(op, case.question.args)
     if op == "load_async":
         load_async(replay.on, replay.cluster(args.cluster), layer.deliver, layer)
         layer.end_reads()

@@ -77,7 +77,7 @@ class Performance:
         self.edits: Final[dict[int, tuple[records.ChainChange, bytearray | None]]] = {}
         """The port's own changes of each chain, with its earlier data."""
         operation = CALLS[case.question.op].operation
-        args = msgspec.convert(case.question.args, records.STEPS[case.question.op].__annotations__["args"])
+        args = records.decode_arguments(case.question.op, case.question.args)
         self._arguments: Final = arguments_of(
             case.question.op, args, self._model.world, self.below.on, callback=lambda _: None, ptr=self.below.ptr
         )
