@@ -47,3 +47,12 @@ def test_a_write_that_the_other_masters_lose_is_caught(restored):
         restored.site.drive(node).load(image)
     with pytest.raises(Violation, match=PROMISE.text):
         restored.checks.majorities.check()
+
+
+@pytest.mark.parametrize("layout", ["local", "network"])
+def test_an_image_that_vanishes_is_caught_even_beside_one_that_a_rule_has_deleted(layout):
+    with closing(System(masters=3, slaves=0, layout=layout)) as system, system.site.without_image(0):
+        system.checks.majorities.check()
+        system.site._path(1).unlink()  # noqa: SLF001 - the file is the subject
+        with pytest.raises(Violation, match="the image of node 1 has vanished"):
+            system.checks.majorities.check()

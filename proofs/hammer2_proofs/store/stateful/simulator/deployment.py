@@ -102,8 +102,7 @@ class Deployment:
         self.clients: Final[dict[int, Client]] = {}
         self.client_count: Final = clients if len(self.served) == len(images) else 1
         self._commands: Final[list[Process]] = []
-        self._deleted: Final[set[int]] = set()
-        self._last_drives: Final[dict[int, Drive]] = {}
+        self._deleted: Final[dict[int, Drive]] = {}
         self.on_death: Callable[[Process], None] = lambda _: None
         self._root: Final = Path(tempfile.mkdtemp(prefix="hammer2-simulation-"))
         homes = [self._root / "served" if n in self.served else self.directory(0) for n in self._numbers]
@@ -143,10 +142,11 @@ class Deployment:
         return self._images[n].with_suffix(".img.away") if is_unplugged else self._images[n]
 
     def drive(self, n: int) -> Drive:
-        """Return the drive that holds a node's present image, or its last one while no file has the name."""
+        """Return the drive that holds a node's present image. Only a rule may delete an image."""
         with suppress(FileNotFoundError):
-            self._last_drives[n] = self.drives.at(self._path(n))
-        return self._last_drives[n]
+            return self.drives.at(self._path(n))
+        require(n in self._deleted, f"the image of node {n} has vanished")
+        return self._deleted[n]
 
     def has_old_image(self, n: int) -> bool:
         """Return whether an image that a node had before a replacement still exists, or its record."""
@@ -162,6 +162,8 @@ class Deployment:
 
     def _make_names_durable(self, directory: os.stat_result) -> None:
         for n in self._numbers:
+            if not self._path(n).exists() and n not in self._deleted:
+                continue  # without hard links, replace syncs the directory between its two renames
             if not self.drive(n).has_durable_name and os.path.samestat(directory, self._path(n).parent.stat()):
                 self.drive(n).has_durable_name = True
                 self.events.replaced(n)
@@ -169,14 +171,12 @@ class Deployment:
     @contextmanager
     def without_image(self, n: int) -> Iterator[None]:
         """Delete an image under the running processes. Put it back afterwards, unless the node has a new one."""
-        path = self._path(n)
-        self.drive(n)  # remembers it
-        self._deleted.add(n)
+        path, self._deleted[n] = self._path(n), self.drive(n)
         aside = path.replace(self._root / "deleted")
         try:
             yield
         finally:
-            self._deleted.remove(n)
+            del self._deleted[n]
             if not path.exists():
                 aside.replace(path)
 
@@ -334,6 +334,8 @@ class Deployment:
     def close(self) -> None:
         """Stop everything, and delete the files."""
         try:
+            for n in [*self.nodes]:  # a loss of power would fail at an image that has vanished
+                self.stop_node(n, loses_power=False)
             self.cut_power()
         finally:
             for drive in self.drives.all():
