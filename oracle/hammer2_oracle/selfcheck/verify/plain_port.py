@@ -68,7 +68,7 @@ def run_tests(folder: Path, *options: str) -> str:
     reproduction = " ".join(map(quoted, [python(), "-m", "pytest", "--exitfirst", from_here(str(folder)), *options]))
     for case in cases:
         for problem in case.result:  # a skipped test has one too
-            rule = f"the test {case.name or case.classname} passes: {problem.message or ''}".partition("\n")[0]
+            rule = f"the test {case.name or case.classname} must pass: {problem.message or ''}".partition("\n")[0]
             raise _failure([BROKEN_RULE + rule, problem.text or ""], rule, reproduction)
     if done.returncode:
         output = (done.stdout + done.stderr).splitlines()
