@@ -16,6 +16,7 @@ from hammer2_cluster.storage.device.node_state import Condition, Event
 from hammer2_cluster.storage.device.queued import QueuedDevice
 from hammer2_cluster.storage.tree.chains import at_once
 from tests.support.network_kit import GatedDevice
+from tests.support.waiting import wait_until
 
 SIZE = 1 << 16
 blocks = st.integers(10, 13).flatmap(lambda r: st.integers(0, (1 << 14 - r) - 1).map(lambda n: (n << r, 1 << r)))
@@ -134,6 +135,7 @@ def test_a_write_that_waits_for_room_does_not_follow_a_lost_one():
         at_once(queue.write(0, b"x" * 1024))
         with pytest.raises(DeviceError, match="full"):
             once_it_waits(gate.open.set, queue.write(1024, b"x" * 1024))
+        wait_until(lambda: not queue.backlog)  # the writer may see the failure before the worker has ended that write
         assert (queue.backlog, any(below.content)) == (0, False)
 
 
