@@ -136,6 +136,27 @@ def test_stalled_nodes_that_block_an_election_are_evicted() -> None:
     assert cluster.failures.causes == {1: Cause.STALL, 2: Cause.STALL}
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("client", [0, 1])
+@pytest.mark.parametrize("masters", [3, 5])
+def test_election_outlasts_the_remount_by_which_a_late_node_discards_a_write(masters, client, seed) -> None:
+    cluster, quorum = Cluster(masters, clients=2, watched=True), range(masters // 2 + 1)
+    cluster.sim.run(0, cluster.put(0, b"c", b"on all nodes"))
+    cluster.sim.settle()
+    cluster.sim.stalled |= {*range(masters)} - {*quorum}
+    cluster.sim.run(0, cluster.put(0, b"d", b"on the quorum"))
+    for n in quorum:
+        cluster.failures.disconnected(n)
+    with pytest.raises(UnavailableError):
+        cluster.sim.run(0, cluster.sessions[0].write(nothing))
+    cluster.failures.returned(0)  # with the late nodes, a bare majority is reachable
+    cluster.sim.stalled.clear()
+    cluster.sim.run(client, cluster.put(client, b"e", b"new"), by_seed(seed))
+    assert cluster.sim.run(client, cluster.get(client, b"d")) == b"on the quorum"
+    assert equal_nodes(cluster, (0, *range(len(quorum), masters)))
+
+
 def test_stalled_node_that_already_needs_a_resync_is_not_evicted() -> None:
     cluster = Cluster(clients=2)
     cluster.sim.run(0, cluster.put(0, b"c", BIG))

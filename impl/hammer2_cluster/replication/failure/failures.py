@@ -286,6 +286,10 @@ class Failures:
         """Return whether a node takes part. An evicted node does not, even if it is reachable."""
         return self._shared.nodes[n].connected
 
+    def times_lost(self, n: int) -> int:
+        """Return how often a node was disconnected."""
+        return self._shared.nodes[n].times_lost
+
     def present(self) -> Present:
         """Return the nodes that take part, for the ancestry of a new session."""
         return {node: self._sightings.get(node) for node in range(len(self.devices)) if self.is_mounted(node)}

@@ -38,6 +38,34 @@ class Opener:
         self._context: Final = context
         self._full: Final[set[int]] = set()
         """The nodes that have had no space for this session's stamp."""
+        self._evicted: Final[set[int]] = set()
+        """The nodes that this election has disconnected, because they could not promise."""
+
+    async def win_election(self) -> None:
+        """Choose an epoch and a version, and get the epoch promised. Also raises DivergedError.
+
+        A late node discards the write of an ended session by a remount, which drops the election's requests there.
+        That node is still reachable, so the election is then held once more.
+        """
+        context = self._context
+        self._evicted.clear()
+        times_lost = {node: context.failures.times_lost(node) for node in range(context.control.setup.masters)}
+        try:
+            await self._hold_election()
+        except QuorumLostError:
+            lost = {node for node, before in times_lost.items() if context.failures.times_lost(node) != before}
+            returning = lost - self._evicted - context.failures.away
+            if not returning or not context.is_majority_reachable() or context.on.is_past_deadline():
+                raise
+            await self._hold_election()
+
+    async def _hold_election(self) -> None:
+        await self.elect()
+        await self.collect_promises(await self.plan())
+
+    def _evict(self, node: int, cause: Cause) -> None:
+        self._evicted.add(node)
+        self._context.failures.disconnected(node, cause)
 
     async def elect(self) -> None:
         """Wait for a majority of the masters, and choose an epoch above their promises."""
@@ -92,7 +120,7 @@ class Opener:
             )
         if not context.may(Action.WIN) and not context.on.is_past_deadline():  # the late nodes had time to answer
             for node in context.root.late():
-                context.failures.disconnected(node, Cause.STALL)  # it may answer after a remount
+                self._evict(node, Cause.STALL)  # it may answer after a remount
         highest_tid = context.client.prior_tid
         if context.may(Action.WIN) and highest_tid < context.failures.evidence.committed:
             context.end()
@@ -112,13 +140,13 @@ class Opener:
             if node >= context.control.setup.masters or not (is_asked_for() and context.may(Action.PROMISE, node)):
                 return
             if not volume.is_settled:  # a later mount could adopt a version that the promise does not report
-                context.failures.disconnected(node, Cause.WRITE)
+                self._evict(node, Cause.WRITE)
                 return
             try:
                 await write_promise(volume.device, epoch)
             except WriteError as error:  # the disk's promise is now unknown
                 volume.fail(error)
-                context.failures.disconnected(node, Cause.WRITE)
+                self._evict(node, Cause.WRITE)
             else:
                 context.control.attempt(Action.PROMISE, context.number, node, when=is_asked_for)
 

@@ -116,8 +116,7 @@ class Session:
 
         brought: gains an entry from the version's new tid to its tid before any restamping.
         """
-        await self._opener.elect()
-        await self._opener.collect_promises(await self._opener.plan())
+        await self._opener.win_election()
         if brought is not None:
             client = self._context.client
             brought[client.tid] = brought.get(client.prior_tid, client.prior_tid)
