@@ -78,8 +78,21 @@ def failure_of(steps):
             [*READ, Step.of("inspect", client=1)],
             "a_sound_quorum_serves_every_request",
         ),
+        (
+            Edit(f"{READ_ONLY}:ReadOnlyTransaction._lock_target", (
+                "return await self._lock_entry(root, directory, self._name, Lookup.NODATA | Lookup.SHARED)"
+            ), (
+                "entry = await self._lock_entry(root, directory, self._name, Lookup.NODATA | Lookup.SHARED)\n"
+                "self.engine.failures.take_out_for_repair(retained, ())\nreturn entry"
+            )),
+            [Step.of("fail", node=CACHE, during=None), *READ, Step.of("inspect", client=1)],
+            "a_sound_quorum_serves_every_request",
+        ),
     ],
-    ids=["lost data", "lost method", "no slave", "no cache", "no takeover", "miss", "lost slave", "refusal"],
+    ids=[
+        "lost data", "lost method", "no slave", "no cache", "no takeover", "miss", "lost slave", "refusal",
+        "no member without a crash",
+    ],
 )  # fmt: skip
 @pytest.mark.slow
 def test_a_bug_violates_its_invariant(edit, steps, rule):
@@ -95,6 +108,23 @@ def test_the_twin_follows_a_cut_between_steps_and_is_given_up_at_one_inside_a_st
 @pytest.mark.parametrize("after", [None, 2], ids=["before the call", "inside the call"])
 def test_a_read_only_lock_may_refuse_a_call_once_its_complete_member_has_failed(after):
     assert failure_of([*READ, Step.of("cut", node=SLAVE, after=after), Step.of("inspect", client=1)]) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("masters", "slaves", "retained"), [(3, 0, 0), (1, 1, SLAVE)])
+def test_no_cut_while_a_read_only_lock_is_taken_raises_an_alarm(masters, slaves, retained):
+    members = []
+    for after in count():
+        machine = InterleavingMachine()
+        machine.start(BOUNDS._replace(masters=masters, slaves=slaves))
+        machine.cut(retained, after)
+        machine.lock_read_only(1)
+        has_struck = not machine.cluster.planned_cuts
+        members += [lock.retained for lock in machine.cluster.locks]
+        assert not isinstance(machine.replay([Step.of("inspect", client=1)], recovers=False), Failure), after
+        if not has_struck:
+            break
+    assert None in members, "the last messages need no answer, so a cut there follows the grant"
 
 
 @pytest.mark.long

@@ -53,6 +53,7 @@ class ReferenceSubject:
 
     def take(self, step: Step) -> Sequence[Answer]:
         """See ``Subject``."""
+        failed_before = self._seen.nodes_in(NodeState.FAILED)
         result = getattr(self, f"_{step.rule}")(**dict(step.arguments))
         answers: list[Answer] = [result] if isinstance(result, Answer) else result or []
         self._list_directories()
@@ -63,7 +64,7 @@ class ReferenceSubject:
             if request.retained in failed:  # the crash has struck inside a call, which has ended the lock
                 request.sound_masters = frozenset()
         direct = [answer._replace(sound_masters=answer.sound_masters.difference(failed)) for answer in answers]
-        return [*direct, *self._ended_locks(), *self._granted_locks()]
+        return [*direct, *self._ended_locks(), *self._granted_locks({*failed} - {*failed_before})]
 
     def observe(self) -> Observation:
         """See ``Subject``."""
@@ -276,13 +277,15 @@ class ReferenceSubject:
             answers.append(Answer(reply, client, None, request.target, request.sound_masters - self._blocked_nodes()))
         return answers
 
-    def _granted_locks(self) -> list[Answer]:
+    def _granted_locks(self, crashed: set[int]) -> list[Answer]:
+        """A crash in the same step may take the member of a read-only lock. No master can serve that lock any more."""
         answers = []
         for lock in self._seen.held_locks:
             request = self._requests[lock.client]
             if request.reported is LockState.WAITING:
                 request.reported = LockState.HELD
-                request.sound_masters = self._masters_in_sync()
+                has_no_member = isinstance(request.lock, reference.ReadOnlyLock) and request.lock.retained is None
+                request.sound_masters = frozenset() if crashed and has_no_member else self._masters_in_sync()
                 is_final = not lock.shared  # only a session decides an open commit, and a reader may need none
                 answers.append(Answer(Reply.GRANTED, lock.client, lock.content, lock.target, is_final=is_final))
         return answers
