@@ -126,8 +126,9 @@ class SimulatedCluster:
             self._perform(lambda: session.write(lambda: filesystem.remove(name.encode())), client)
 
     def get(self, name: str, client: int = 0) -> str | None:
+        read = partial(self.cluster.sessions[client].read, partial(self.cluster.get, client, name.encode()))
         try:
-            return str(self._perform(partial(self.cluster.get, client, name.encode()), client).decode())
+            return str(self._perform(read, client).decode())
         except NotFoundError:
             return None
 

@@ -118,6 +118,16 @@ def test_our_cluster_passes_with_manual_or_automatic_resync(words: list[str], ru
 
 
 @pytest.mark.slow
+def test_our_cluster_does_not_read_from_a_new_disk_and_a_master_that_has_missed_every_write() -> None:
+    steps = (Fail(0), Put("a", "kept"), Fail(1), Replace(2), Reconnect(0), Get("a"))
+    examination = Examination(CLUSTER, 60)
+    judgement = judge_program(Program(THREE, steps), examination)
+    examination.close()
+    assert judgement.standing is CaseResult.AGREES
+    assert judgement.replies[-1].ended == "refused"
+
+
+@pytest.mark.slow
 def test_our_cluster_fails_if_it_acknowledges_before_flushing() -> None:
     examination = Examination([*CLUSTER, "flush_before_ack"], 60)
     judgement = judge_program(SMOKE["nothing is acknowledged before a majority has flushed it"], examination)
