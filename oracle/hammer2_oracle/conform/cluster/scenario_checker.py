@@ -152,8 +152,7 @@ class ScenarioChecker:
                 self.presence[node] = Presence.UP
                 self._missed[node] = self._intact[node] = False
                 self._empty[node] = True
-        there = (self.presence[n] is not Presence.DOWN and self._intact[n] for n in self._masters)
-        if sum(there) >= self._majority:
+        if self.may_serve:  # a cluster may fill new media by itself, and those may then help to fill others
             self._empty[:] = [False] * len(self._empty)
 
     def _leave(self, node: int, *, now: bool, crashes: bool) -> None:

@@ -327,6 +327,16 @@ def test_a_timed_out_write_cannot_appear_after_a_later_version_omitted_it() -> N
     assert late.rules[0].name == "acknowledged_versions_are_nested"
 
 
+def test_new_media_may_help_to_fill_others_only_if_a_majority_could_have_filled_them() -> None:
+    five = ScenarioQuestion(["master"] * 5, 5)
+    filled = shown("synchronized", "synchronized", "away", "synchronized", "synchronized")
+    assert violation_of(done(Replace(1)), done(Fail(2)), done(Replace(0)), filled, scenario=five) is None
+    never_a_majority = (done(Fail(2)), done(Fail(3)), done(Replace(1)), done(Replace(0)), done(Reconnect(3)))
+    too_early = violation_of(*never_a_majority, filled, scenario=five)
+    assert too_early is not None
+    assert too_early.expected == "node 0 not synchronized: its media are new and empty"
+
+
 def test_timed_out_writes_may_appear_only_in_order() -> None:
     prefix = (*MAJORITY_FAILS_AT_FLUSH, put("1", "unknown"), put("2", "unknown"), put("3", "unknown"))
     assert violation_of(*prefix, get("2"), get("3")) is None
