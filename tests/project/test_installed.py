@@ -148,8 +148,9 @@ def test_without_the_optional_packages_a_command_works_or_names_the_missing_one(
     for line, status in PORTABLE.items():
         done = python(f"-m hammer2_oracle {line}")
         assert done.returncode == status, (line, done.stdout, done.stderr)
-    done = python("-m hammer2_oracle claims C36")  # an edit makes the stored results stale, which must fail no test
-    assert (done.returncode, done.stderr) == (0 if "properties: passed" in done.stdout else 3, ""), done.stdout
+    done = python("-m hammer2_oracle claims C36")
+    # An edit makes the stored results of some or all of the claim's steps stale, which must fail no test.
+    assert (done.returncode, done.stderr) == (3 if "stale: sources changed" in done.stdout else 0, ""), done.stdout
     for line, package in COMPILED.items():
         done = python(f"-m hammer2_oracle {line}")
         assert (done.returncode, done.stderr) == (
