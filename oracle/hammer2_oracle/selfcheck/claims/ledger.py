@@ -383,7 +383,8 @@ class Evidence:
 def mutants(check: Check, records: Mapping[str, Record]) -> dict[str, Sequence[str]]:
     """Return the mutants that a check killed, by their origin: the findings, or a step."""
     found: dict[str, Sequence[str]] = {"findings": list(_without_repairs().get(check.name, ()))}
-    found |= {by: record.noticed.get(check.name, ()) for by, record in records.items()}
+    for by, record in records.items():  # "findings" is also the name of a step
+        found[by] = [*found.get(by, ()), *record.noticed.get(check.name, ())]
     return {by: its for by, its in found.items() if its}
 
 

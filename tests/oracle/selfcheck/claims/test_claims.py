@@ -235,6 +235,13 @@ def test_a_check_is_shown_with_the_mutants_that_it_killed() -> None:
     assert "  1 mutant killed (mutation, stale: sources changed): a mutant" in run("C36").stdout.splitlines()
 
 
+@pytest.mark.parametrize("of_the_step", [[], ["a mutant"]])
+def test_a_current_result_of_the_step_findings_keeps_the_ablations(of_the_step):
+    check = PROVED._replace(name="a_slave_is_the_focus_only_where_no_master_will_do")
+    store_step_result("findings", noticed={check.name: of_the_step})
+    assert Evidence().mutants(check) == {"findings": ["without fresh_focus", *of_the_step]}
+
+
 def test_protocol_invariants_and_operation_repairs_list_their_ablations() -> None:
     found = {
         check.name: ledger.mutants(check, {}).get("findings", ()) for its in all_checks().values() for check in its
