@@ -7,23 +7,22 @@ In that order, a call comes after those that had ended when it began.
 
 import traceback
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
-from itertools import combinations, permutations
+from itertools import combinations, permutations, product
 from typing import NamedTuple
 
 from filesystem import Refused
 from marks import SOFT
 from schedules import Choices, Schedule, all_schedules
-from serial_model import Element, Serial
+from serial_model import MOST_CHANGES, Element, Serial
 from structures import nodes_with
 from tree import NO_ROOM, Block, Node, Tree, block, entries_of
 
 from hammer2_spec.vocabulary import Lookup, PfsType
 
 REFUSED = "refused"
-READING = ("lookup", "load", "walk", "scan")
 
 
 class Call(NamedTuple):
@@ -132,22 +131,31 @@ def perform(function: Callable[..., object], call: Call, kept: Mapping[str, obje
     return bytes(result[:2]) if isinstance(result, bytes | bytearray) else result
 
 
+def serial_outcome(earlier: tuple[str, ...], order: dict[str, Call], stopped_after: Mapping[str, int]) -> Outcome:
+    """Return the outcome of one order, in which faults stop the calls of some threads after so many changes."""
+    model = Serial()
+
+    def take(call: Call, changes: int) -> object:
+        model.changes_until_a_fault = changes
+        return perform(getattr(model, call.function), call, model.kept)
+
+    for name in earlier:
+        take(EVERY_CALL[name], MOST_CHANGES)
+    results = {thread: take(call, stopped_after.get(thread, MOST_CHANGES)) for thread, call in order.items()}
+    results |= dict.fromkeys(stopped_after, REFUSED)  # even after the last change
+    return Outcome(results, model.kept["root"], set(model.kept["super"].entries))
+
+
 def serial_outcomes(
-    earlier: tuple[str, ...], threads: dict[str, Call], ended_before: Mapping[str, set[str]]
-) -> list[Outcome]:
-    """Return the outcome of each order of the calls in which none comes before one that had ended when it began."""
-    outcomes = []
+    earlier: tuple[str, ...], threads: dict[str, Call], ended_before: Mapping[str, set[str]], stopped: list[str]
+) -> Iterator[Outcome]:
+    """Yield the outcomes of each order of the calls in which none comes before one that had ended when it began."""
     for order in permutations(threads):
         if any(later in ended_before[first] for first, later in combinations(order, 2)):
             continue
-        model = Serial()
-        for name in earlier:
-            perform(getattr(model, EVERY_CALL[name].function), EVERY_CALL[name], model.kept)
-        results = {}
-        for thread in order:
-            results[thread] = perform(getattr(model, threads[thread].function), threads[thread], model.kept)
-        outcomes.append(Outcome(results, model.kept["root"], set(model.kept["super"].entries)))
-    return outcomes
+        calls = {thread: threads[thread] for thread in order}
+        for changes in product(range(MOST_CHANGES + 1), repeat=len(stopped)):
+            yield serial_outcome(earlier, calls, dict(zip(stopped, changes, strict=True)))
 
 
 def leak(tree: Tree) -> str | None:
@@ -182,24 +190,19 @@ def may_be_refused(tree: Tree, call: Call) -> bool:
 
 
 def wrong_outcome(scenario: Scenario, tree: Tree, results: dict[str, object]) -> str | None:
-    """Compare the end of a run with the serial orders, in which a read that faults have stopped takes no part."""
+    """Compare the end of a run with the serial orders, in which a call that faults have stopped may end early."""
     current = nodes_with(tree.pfs, SOFT) or set(range(len(tree.nodes)))
     roots = [content_of(block(tree.root.member(slot))) for slot in sorted(current - tree.pfs.behind)]
     if any(root != roots[0] for root in roots):
         return "the unmarked nodes differ"
 
-    threads, compared = {}, {}
-    for thread, call in scenario.threads().items():
-        if results[thread] != REFUSED or not may_be_refused(tree, call):
-            threads[thread], compared[thread] = call, results[thread]
-        elif call.function not in READING:
-            return None  # any part of such a write may stand, so no serial order predicts the rest
-
-    expected = serial_outcomes(scenario.earlier, threads, tree.schedule.ended_before)
-    alike = [outcome for outcome in expected if outcome.results == compared]
+    threads = scenario.threads()
+    stopped = [thread for thread, call in threads.items() if results[thread] == REFUSED and may_be_refused(tree, call)]
+    expected = list(serial_outcomes(scenario.earlier, threads, tree.schedule.ended_before, stopped))
+    alike = [outcome for outcome in expected if outcome.results == results]
     if not alike:
-        lines = ["no serial order has these results", f"the run has {compared}"]
-        return "\n".join(lines + [f"one order has {outcome.results}" for outcome in expected])
+        others = dict.fromkeys(f"one order has {outcome.results}" for outcome in expected)
+        return "\n".join(["no serial order has these results", f"the run has {dict(sorted(results.items()))}", *others])
     for outcome in alike:
         if all(root == outcome.root for root in roots) and filesystems_of(tree) == outcome.filesystems:
             return None

@@ -5,6 +5,9 @@ from dataclasses import dataclass, field
 from filesystem import Refused
 from tree import DIRECTORIES, NO_ROOM
 
+MOST_CHANGES = 8
+"""No call makes more changes. A change edits one byte, or inserts or removes one entry."""
+
 
 @dataclass
 class Element:
@@ -19,14 +22,38 @@ class Element:
 
 
 class Serial:
-    """One copy of the filesystem, without nodes, locks or faults."""
+    """One copy of the filesystem, without nodes or locks. A fault can only stop a call before one of its changes."""
 
     def __init__(self) -> None:
+        self.changes_until_a_fault = MOST_CHANGES
         self.kept = {"super": Element(b"su")}
         for directory, entries in DIRECTORIES.items():
             for key, name in entries.items():
                 self.kept[name] = Element(name.encode().ljust(2, b"\0")[:2])
                 self.kept[directory].entries[key] = self.kept[name]
+
+    def begin_a_change(self) -> None:
+        """Refuse the call if a fault stops it here."""
+        if self.changes_until_a_fault == 0:
+            raise Refused
+        self.changes_until_a_fault -= 1
+
+    def increment(self, element: Element, offset: int) -> None:
+        """Add 1 to a byte."""
+        self.begin_a_change()
+        data = bytearray(element.data)
+        data[offset] += 1
+        element.data = bytes(data)
+
+    def insert(self, directory: Element, key: int, entry: Element) -> None:
+        """Add an entry."""
+        self.begin_a_change()
+        directory.entries[key] = entry
+
+    def remove(self, directory: Element, key: int) -> Element:
+        """Remove an entry, and return it."""
+        self.begin_a_change()
+        return directory.entries.pop(key)
 
     def lookup(self, directory: Element, key: int) -> bytes | None:
         """Return the data of an entry, if there is one."""
@@ -53,41 +80,47 @@ class Serial:
 
     def write(self, file: Element) -> None:
         """Add 1 to both bytes."""
-        file.data = bytes([file.data[0] + 1, file.data[1] + 1])
+        self.increment(file, 0)
+        self.increment(file, 1)
 
     def create(self, directory: Element, key: int) -> None:
         """Add an entry of zeros, and 1 to the directory's first byte."""
         if key in directory.entries or key == NO_ROOM:
             raise Refused
-        directory.entries[key] = Element(bytes(2))
-        directory.data = bytes([directory.data[0] + 1, directory.data[1]])
+        self.insert(directory, key, Element(bytes(2)))
+        self.increment(directory, 0)
 
     def delete(self, directory: Element, key_beg: int) -> None:
         """Remove the entries from ``key_beg`` on."""
-        directory.entries = {key: entry for key, entry in directory.entries.items() if key < key_beg}
+        for key in self.scan(directory, key_beg, 0):
+            self.remove(directory, key)
 
     def unlink(self, file: Element) -> None:
         """Remove a file from its directory."""
         for directory in self.kept.values():
             for key, entry in directory.entries.items():
                 if entry is file:
-                    del directory.entries[key]
+                    self.remove(directory, key)
                     return
         raise Refused
 
     def rename(self, source: Element, key: int, target: Element, new_key: int) -> None:
-        """Move an entry to a free key."""
-        if key not in source.entries or new_key in target.entries or new_key == NO_ROOM:
+        """Move an entry to a free key. If it finds no room there, put it back."""
+        if key not in source.entries or new_key in target.entries:
             raise Refused
         if source.entries[key].contains(target):
             raise Refused
-        target.entries[new_key] = source.entries.pop(key)
+        entry = self.remove(source, key)
+        if new_key == NO_ROOM:
+            self.insert(source, key, entry)
+            raise Refused
+        self.insert(target, new_key, entry)
 
     def snapshot(self, name: str) -> None:
         """Add an entry to the super-root. Its content is that of the last flush, which this model lacks."""
         if int(name) in self.kept["super"].entries:
             raise Refused
-        self.kept["super"].entries[int(name)] = Element(b"")
+        self.insert(self.kept["super"], int(name), Element(b""))
 
     def disconnect(self, _slot: int) -> None:
         """Change nothing that a caller can see."""

@@ -278,6 +278,21 @@ def test_a_duty_of_the_callers(function, replacement, scenario, reason, monkeypa
     assert fails_with(reason, scenario)
 
 
+def test_a_refused_write_changes_nothing_else(assert_all_schedules_pass):
+    """A fault on the only node excuses the refusal and an unfinished write, but no other change."""
+
+    def write(below, file):
+        try:
+            callers.write(below, file)
+        except Refused:
+            callers.delete(below, below.kept["b"], 0)
+            raise
+
+    scenario = Scenario(("write",), "single", preemptions=0, faults=1)
+    assert_all_schedules_pass(scenario, callers)
+    assert fails_with(WRONG_CONTENT, scenario, SimpleNamespace(write=write))
+
+
 def test_a_guard_has_every_unmarked_soft_member(monkeypatch, assert_all_schedules_pass):
     scenario = Scenario(("walk",), "soft", preemptions=0, faults=1)
     assert_all_schedules_pass(scenario, callers)
