@@ -45,11 +45,16 @@ async def _get(name: bytes, filesystem: Filesystem) -> bytes | None:
     return None
 
 
+async def _read_every_file(filesystem: Filesystem) -> Files:
+    return {name: await read_all(filesystem, name) for name in await _scan(filesystem)}
+
+
 def _delete(name: bytes, files: Files) -> None:
     del files[name]
 
 
 SCAN = Call(False, _scan, sorted)
+EVERY_FILE = Call(False, _read_every_file, dict)
 SNAPSHOT = Call(True, lambda filesystem: filesystem.snapshot(b"now"), lambda _: None)
 
 
@@ -187,7 +192,7 @@ class Run:
         for device in self.cluster.devices:
             device.faults.clear()
         self.sim.settle()
-        self.start(0, SCAN)
+        self.start(0, EVERY_FILE)
         self.finish(0)
         outcome = results, self.sim.result(0)
         # A preempted write may report that its outcome is unknown, and then need not have taken effect.
@@ -199,7 +204,7 @@ class Run:
     def _serial_outcome(self, calls: dict[int, Call], order: Sequence[int], reported: dict[int, Any]) -> object:
         files = {name: name for name in self.case.names}
         results = {client: calls[client].on_a_dictionary(files) for client in order}
-        return {client: results[client] for client in reported}, sorted(files)
+        return {client: results[client] for client in reported}, files
 
 
 def search(case: Case, stride: int = 1, ignored: tuple[type[Exception], ...] = ()) -> int:

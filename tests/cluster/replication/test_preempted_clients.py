@@ -80,6 +80,13 @@ def test_a_scan_skips_no_entry_beside_a_rename():
 
 
 @pytest.mark.slow
+def test_a_rename_that_changes_the_content_is_found():
+    truncates = Edit(f"{FILESYSTEM}.rename", "inode.name = new", "inode.name = new; inode.size = 1")
+    with injected(truncates), pytest.raises(AssertionError, match="not serial"):
+        search(Case(SCAN, WRITES["rename"]), stride=24)
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("other", ["scan", "get"])
 def test_a_scan_does_not_deadlock_with_another_reader(other):
     case = Case(SCAN, READS[other], **UNLIKE)

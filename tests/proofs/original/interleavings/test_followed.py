@@ -224,3 +224,16 @@ def test_a_lost_wake_up_is_found(bug):
         report = first_report(parts.Retries)
         with pytest.raises(AssertionError, match=f"{RESUMES} .* client 0 waits for a quorum"):
             exec("\n".join(report.splitlines()[1:]), {})  # noqa: S102 - our own output
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("method", "old", "new", "rule"),
+    [
+        ("read", "yield piece", "yield bytes(len(piece))", RESUMES),
+        ("rename", "inode.name = new", "inode.name = new; inode.size = 1", "every_majority_has_the_last_write"),
+    ],
+)
+def test_an_operation_that_resumes_with_wrong_data_is_found(method, old, new, rule):
+    with injected(Edit(f"hammer2_cluster.storage.files.filesystem:Filesystem.{method}", old, new)):
+        assert rule in first_report(parts.Retries)
