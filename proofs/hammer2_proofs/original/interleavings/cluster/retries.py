@@ -7,14 +7,13 @@ without any further help, and take effect exactly once.
 
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from contextlib import closing
-from functools import cache
 from itertools import count, product
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT
-from hammer2_cluster.reference.contents import FILE_NAME, contents_of, filling
-from hammer2_cluster.reference.disk import Disk, Image
+from hammer2_cluster.reference.contents import FILE_NAME, contents_of
+from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.session.sessions import LOST
 from hammer2_cluster.replication.state.numbering import zero_sequence
@@ -22,9 +21,10 @@ from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.tree.references import unaccounted
+from hammer2_proofs.original.interleavings.cluster.interface.images import images_of
+from hammer2_proofs.original.interleavings.cluster.interface.kinds import OLD
 from hammer2_proofs.original.interleavings.failures import Failure, failure_of
 from hammer2_proofs.original.interleavings.invariants import violation
-from hammer2_spec.vocabulary import PfsType
 
 RESUMES: Final = "an_operation_resumes_once_a_quorum_is_back"
 MASTERS: Final = 3
@@ -33,22 +33,12 @@ CLIENT: Final = 0
 DISCONNECTS: Final = "disconnects"
 READ_ERRORS: Final = "read errors"
 NEW_NAME: Final = b"renamed"
-DATA: Final = b"the data of the file"
 MAX_EVENTS: Final = 10_000
 """A run with more events in a row has a livelock."""
 
 
 class _Engine(Engine[Inline]):
     _first_sequence = staticmethod(zero_sequence)
-
-
-@cache
-def _first_images() -> list[Image]:
-    disks = [Disk() for _ in range(MASTERS)]
-    with filling(disks, [PfsType.MASTER] * MASTERS) as (store, filesystem):
-        store.run(filesystem.put(FILE_NAME, [DATA], len(DATA)))
-        store.run(filesystem.flush())
-    return [disk.durable for disk in disks]
 
 
 def _read(engine: _Engine) -> Callable[[], Coroutine[Any, Any, object]]:
@@ -73,7 +63,7 @@ class _Operation(NamedTuple):
 
 
 OPERATIONS: Final = {
-    "a read": _Operation(_read, DATA, FILE_NAME),
+    "a read": _Operation(_read, OLD, FILE_NAME),
     "a rename": _Operation(_rename, None, NEW_NAME),
 }
 
@@ -82,7 +72,8 @@ class _Run:
     """An engine with one operation. A slow client goes on only when nothing else can, and a quick one first."""
 
     def __init__(self, operation: _Operation, is_client_slow: bool) -> None:
-        self.disks: Final = [Disk(image) for image in _first_images()]
+        images = images_of("small", "file", "plenty", has_snapshots=False, masters=MASTERS)
+        self.disks: Final = [Disk(image) for image in images]
         self.engine: Final = _Engine(Inline(MASTERS), self.disks)
         self.runner: Final = self.engine.runner
         self._is_client_slow: Final = is_client_slow
@@ -155,7 +146,7 @@ def _require_the_outcome(run: _Run, operation: _Operation) -> None:
     if (result := run.runner.result(CLIENT)) != operation.result:
         raise violation(RESUMES, f"{result!r} is the result, expected {operation.result!r}")
     entries = [contents_of(disk.durable).entries for disk in run.disks]
-    if entries.count({operation.name_afterwards: DATA}) <= MASTERS // 2:
+    if entries.count({operation.name_afterwards: OLD}) <= MASTERS // 2:
         raise violation("every_majority_has_the_last_write", f"the masters have the entries {entries}")
     roots = [run.engine.failures.root(node) for node in (STAYS, RETURNS)]
     for leak in unaccounted([root.volume for root in roots], roots, [run.engine.clients[CLIENT].root]):
