@@ -18,11 +18,11 @@ from bench import ROOT, Figure
 from bench._process import side_by_side
 from bench._release import compared, pythons
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Blockref, ClusterItem
 from hammer2_cluster.storage.device.faults import FaultyDevice
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.deletion import delete
 from hammer2_cluster.storage.tree.flush import sync
 from hammer2_cluster.storage.tree.insertion import create

@@ -20,14 +20,14 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 import hammer2_conform as conform
 
 from hammer2_cluster.core.enforcement import Checks, Contracts
+from hammer2_cluster.core.errors import NotFoundError, UnavailableError
 from hammer2_cluster.core.retry import RetryPolicy
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.failure.failures import Failures
 from hammer2_cluster.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.replication.session.sessions import Unwritten
 from hammer2_cluster.storage.device.device import DisconnectedError
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.files.directory import NotFoundError, UnavailableError
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_spec.replication.protocol.state import syncing
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import devices_with

@@ -19,13 +19,13 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 import hammer2_conform as conform
 
 from hammer2_cluster.core.enforcement import Checks, Contracts
+from hammer2_cluster.core.errors import NotFoundError, UnavailableError
 from hammer2_cluster.core.retry import RetryPolicy
 from hammer2_cluster.original import locking
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.replication.session.sessions import Unwritten
 from hammer2_cluster.storage.device.device import DisconnectedError
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.files.directory import NotFoundError, UnavailableError
 from hammer2_cluster.store.service import Service
 from hammer2_spec.replication.protocol import state
 from hammer2_spec.vocabulary import PfsType

@@ -5,8 +5,8 @@ from contextlib import suppress
 
 import pytest
 
+from hammer2_cluster.core.errors import NoSpaceError, UnavailableError
 from hammer2_cluster.replication.local import Store
-from hammer2_cluster.storage.files.directory import NoSpaceError, UnavailableError
 from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_spec.original.semantics import REPAIRED_2
 from hammer2_spec.vocabulary import PfsType

@@ -15,15 +15,15 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
+from hammer2_cluster.core.errors import ExistsError, FilesystemError, NoSpaceError, NotFoundError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Blockref, ClusterItem
 from hammer2_cluster.storage.device.faults import FaultyDevice
 from hammer2_cluster.storage.files import directory as directory_module
-from hammer2_cluster.storage.files.directory import ExistsError, FilesystemError, NoSpaceError, NotFoundError
 from hammer2_cluster.storage.tree import chains as stored_chains
 from hammer2_cluster.storage.tree import flush as flush_module
 from hammer2_cluster.storage.tree.chain import StoredChain
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.deletion import delete
 from hammer2_cluster.storage.tree.flush import flush, sync
 from hammer2_cluster.storage.tree.insertion import NO_SPACE, create, rename

@@ -16,9 +16,10 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, pr
 from hypothesis.stateful import run_state_machine_as_test as run_machine
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Blockref, Chain, ClusterItem, Iocb
-from hammer2_cluster.storage.tree.chains import StoredChains, at_once
+from hammer2_cluster.storage.tree.chains import StoredChains
 from hammer2_proofs.original.operations.chain_model import Model, NodeSpec, inode_above
 from hammer2_spec.vocabulary import (
     INODE_BYTES,

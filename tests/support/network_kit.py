@@ -5,9 +5,9 @@ from concurrent.futures import Future
 from contextlib import ExitStack, closing, contextmanager
 from random import Random
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.queued import QueuedDevice
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster

@@ -9,6 +9,7 @@ from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import Any
 
+from hammer2_cluster.core.errors import NotFoundError, UnavailableError
 from hammer2_cluster.core.retry import fail_after
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.replication.session.sessions import Unwritten
@@ -16,7 +17,6 @@ from hammer2_cluster.runners.threaded import TICK_SECONDS
 from hammer2_cluster.storage.device.device import Device
 from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.device.file import FileDevice
-from hammer2_cluster.storage.files.directory import NotFoundError, UnavailableError
 from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.files.fsck import Kind as ProblemKind
 from hammer2_cluster.store.service import Service

@@ -5,7 +5,9 @@ Only ``Store.mount`` uses this, for released programs. The API and the commands 
 
 from typing import Final
 
+from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.replication.assembly import Assembly, Mounted
 from hammer2_cluster.replication.engine import GRACE_TICKS
@@ -16,10 +18,10 @@ from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.replication.state.numbering import random_sequence
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.storage.device.device import ReadError, WriteError
-from hammer2_cluster.storage.files.directory import UnavailableError, with_name
+from hammer2_cluster.storage.files.directory import with_name
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.chain import StoredChain
-from hammer2_cluster.storage.tree.chains import StoredChains, at_once, own
+from hammer2_cluster.storage.tree.chains import StoredChains, own
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, read_promise

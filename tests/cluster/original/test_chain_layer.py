@@ -10,9 +10,9 @@ import msgspec
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_oracle.operations.record import AnyCall
 from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.recorder import Recording

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import settings
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.disks.comparison import differences, files_on
 from hammer2_cluster.replication.failure.failures import ROOT
@@ -22,7 +23,6 @@ from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.files.fsck import Kind
 from hammer2_cluster.storage.tree.blockref import Entry
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.inode_data import TABLE_AT
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES, UNIT_BYTES
 from hammer2_cluster.storage.tree.making import open_volume

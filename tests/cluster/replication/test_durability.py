@@ -7,9 +7,9 @@ import pytest
 
 import hammer2_cluster
 from hammer2_cluster.core import host
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.layout import HEADER_BYTES, RECEIPT_OFFSET
 from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_cluster.store.api.client.connection import Connection

@@ -9,6 +9,8 @@ from typing import cast
 
 import pytest
 
+from hammer2_cluster.core.errors import NotFoundError, UnavailableError
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Blockref, Chain
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.failure.failures import ROOT, Cause, common, point_above
@@ -20,11 +22,9 @@ from hammer2_cluster.runners.node import Suspended, suspended
 from hammer2_cluster.storage.device.device import Device, DeviceError
 from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.files.directory import NotFoundError, UnavailableError
 from hammer2_cluster.storage.files.fsck import Kind as ProblemKind
 from hammer2_cluster.storage.files.pfs import create_pfs
 from hammer2_cluster.storage.tree.blockref import Entry
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, header_offset
 from hammer2_cluster.storage.tree.making import format_volume
 from hammer2_cluster.storage.tree.volume import entries_in

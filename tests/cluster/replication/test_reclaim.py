@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.replication.resynchronization.reclaim import (
@@ -21,7 +22,6 @@ from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.device.queued import QueuedDevice
 from hammer2_cluster.storage.files.pfs import make_root
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.making import open_volume
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import by_seed

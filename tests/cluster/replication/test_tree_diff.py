@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.disks.tree_diff import Path
 from hammer2_cluster.storage.device.device import FullError, ReadError, WriteError
@@ -12,7 +13,6 @@ from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.tree import lookup
 from hammer2_cluster.storage.tree.blockref import NO_CHECK, Entry
 from hammer2_cluster.storage.tree.chain import StoredChain
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefFlag, BrefType, Lookup
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import FILES

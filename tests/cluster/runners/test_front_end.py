@@ -7,7 +7,9 @@ from typing import Any
 import icontract
 import pytest
 
+from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.core.outcomes import KernelPanic, deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.original.locking import lock, unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done, lookup_init, next, parent  # noqa: A004 - the original's name
@@ -20,10 +22,8 @@ from hammer2_cluster.runners.node import Errand, Node
 from hammer2_cluster.runners.nodes import Gone
 from hammer2_cluster.runners.simulated import Event, Pick, Simulation, Stuck, first
 from hammer2_cluster.storage.device.faults import Fault, Kind
-from hammer2_cluster.storage.files.directory import UnavailableError
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.chain import StoredChain
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
 from hammer2_cluster.storage.tree.modification import modify as modify_chain
 from hammer2_spec.vocabulary import CLUSTER_WROK, DIRHASH_VISIBLE, KEY_MAX, ChainFlag, Lookup, PfsType, Resolve

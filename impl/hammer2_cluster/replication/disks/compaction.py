@@ -10,8 +10,8 @@ from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.replication.disks.tree_diff import content_of
+from hammer2_cluster.storage.files.blocks import super_root_entry
 from hammer2_cluster.storage.files.file_data import is_fragmented
-from hammer2_cluster.storage.files.replicas import super_root_entry
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.check_codes import check_code

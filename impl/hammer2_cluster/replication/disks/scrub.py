@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.storage.device.device import DeviceError
-from hammer2_cluster.storage.files.replicas import Replicas, identity, super_root_entry
+from hammer2_cluster.storage.files.blocks import identity, super_root_entry
+from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.check_codes import matches

@@ -3,7 +3,7 @@
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 
-from hammer2_cluster.storage.files.directory import DivergedError
+from hammer2_cluster.core.errors import DivergedError
 from hammer2_cluster.storage.tree.ancestry import History
 from hammer2_cluster.storage.tree.lineage import Receipt
 from hammer2_spec.replication.descent import Sighting

@@ -7,8 +7,9 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.storage.files.blocks import identity
 from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, Hole, hole_of
-from hammer2_cluster.storage.files.replicas import Copies, Layout, Replicas, identity, leading
+from hammer2_cluster.storage.files.replicas import Copies, Layout, Replicas, leading
 from hammer2_cluster.storage.tree.chains import UUID_BYTES
 from hammer2_cluster.storage.tree.inode_data import NO_ORIGIN, InodeData, is_direct
 

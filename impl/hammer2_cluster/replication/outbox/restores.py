@@ -8,8 +8,9 @@ from typing import Final
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.replication.outbox.batches import Batch, read_batches
 from hammer2_cluster.replication.outbox.marks import NO_BATCH, Mark, read_mark
+from hammer2_cluster.storage.files.blocks import super_root_entry
 from hammer2_cluster.storage.files.pfs import LABEL
-from hammer2_cluster.storage.files.replicas import Replicas, super_root_entry
+from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.replication.merging import fits

@@ -11,7 +11,8 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.disks.tree_diff import Path
-from hammer2_cluster.storage.files.replicas import Replicas, super_root_entry
+from hammer2_cluster.storage.files.blocks import super_root_entry
+from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.inode_data import DIRECTORY, TABLE_AT, InodeData

@@ -5,13 +5,14 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import TypeVar
 
+from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.original.objects import Pfs
 from hammer2_cluster.replication.failure.failures import Failures
 from hammer2_cluster.replication.resynchronization.own_keys import own_keys
 from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.storage.device.device import DeviceError
-from hammer2_cluster.storage.files.directory import UnavailableError, with_name
+from hammer2_cluster.storage.files.directory import with_name
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import StoredChains
 from hammer2_cluster.storage.tree.content import Content

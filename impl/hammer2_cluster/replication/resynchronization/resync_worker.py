@@ -10,6 +10,7 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.replication.disks.compaction import compact
 from hammer2_cluster.replication.failure.failures import Cause, overlap
@@ -18,7 +19,6 @@ from hammer2_cluster.replication.resynchronization.tree_copy import Progress
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.storage.device.device import DeviceError
-from hammer2_cluster.storage.files.directory import UnavailableError
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_spec.replication.participation import Member, may_go_on_without
 from hammer2_spec.replication.protocol.state import Phase, syncing

@@ -9,13 +9,14 @@ from functools import partial
 from itertools import groupby
 from typing import Any, Final
 
+from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.modifying import INODE_PFS_TYPE
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.resynchronization.sameness import Names, place_of_data
-from hammer2_cluster.storage.files.directory import DamagedError
-from hammer2_cluster.storage.files.replicas import Copies, Replicas, identity, leading
+from hammer2_cluster.storage.files.blocks import identity
+from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.storage.tree.blockref import Entry, pack
 from hammer2_cluster.storage.tree.check_codes import check_code
 from hammer2_cluster.storage.tree.content import Content

@@ -3,6 +3,7 @@
 from contextlib import suppress
 from functools import partial
 
+from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
@@ -12,7 +13,7 @@ from hammer2_cluster.replication.resynchronization.snapshot_copy import Snapshot
 from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.storage.device.device import ReadError
 from hammer2_cluster.storage.files.catalog import Catalog, Snapshot, read_catalog
-from hammer2_cluster.storage.files.directory import DamagedError, shown
+from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.kept import snapshots_for
 from hammer2_cluster.storage.files.replicas import Copies, leading, with_lenders
 from hammer2_cluster.storage.tree import flush

@@ -11,9 +11,10 @@ from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.storage.device.device import DeviceError, DisconnectedError, ReadError
+from hammer2_cluster.storage.files.blocks import Block
 from hammer2_cluster.storage.files.directory import with_name
 from hammer2_cluster.storage.files.lenders import Disk, Lenders
-from hammer2_cluster.storage.files.replicas import Block, Copies, Replicas
+from hammer2_cluster.storage.files.replicas import Copies, Replicas
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.lineage import committed_tid

@@ -1,15 +1,11 @@
 """Directory entries by name, in a PFS root or in one node's super-root."""
 
-from hammer2_cluster.core.errors import DamagedError as DamagedError  # noqa: PLC0414 - released from here
-from hammer2_cluster.core.errors import DivergedError as DivergedError  # noqa: PLC0414 - released from here
-from hammer2_cluster.core.errors import ExistsError as ExistsError  # noqa: PLC0414 - released from here
-from hammer2_cluster.core.errors import FilesystemError as FilesystemError  # noqa: PLC0414 - released from here
-from hammer2_cluster.core.errors import NoQuorumError as NoQuorumError  # noqa: PLC0414 - released from here
-from hammer2_cluster.core.errors import NoSpaceError as NoSpaceError  # noqa: PLC0414 - released from here
-from hammer2_cluster.core.errors import NotFoundError as NotFoundError  # noqa: PLC0414 - released from here
-from hammer2_cluster.core.errors import QuorumLostError
-from hammer2_cluster.core.errors import TimedOutError as TimedOutError  # noqa: PLC0414 - released from here
-from hammer2_cluster.core.errors import UnavailableError as UnavailableError  # noqa: PLC0414 - released from here
+from hammer2_cluster.core.errors import (
+    ExistsError,
+    FilesystemError,
+    NoSpaceError,
+    QuorumLostError,
+)
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.data import rdata, wdata
 from hammer2_cluster.original.locking import unlock

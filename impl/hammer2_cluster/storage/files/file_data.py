@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Final
 
 from hammer2_cluster.core import contracts
+from hammer2_cluster.core.errors import NoSpaceError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.accessors import need_resize
 from hammer2_cluster.original.chain_layer import ChainLayer
@@ -22,7 +23,6 @@ from hammer2_cluster.original.writes import (
     write_members,
 )
 from hammer2_cluster.storage.files.directory import (
-    NoSpaceError,
     check,
     edit_inode,
     inode_of,

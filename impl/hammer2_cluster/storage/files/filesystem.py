@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
-from hammer2_cluster.core.errors import QuorumLostError
+from hammer2_cluster.core.errors import ExistsError, FilesystemError, NoSpaceError, NotFoundError, QuorumLostError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done, next  # noqa: A004 - the original's name
@@ -19,11 +19,8 @@ from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import delete, rename
 from hammer2_cluster.storage.device.device import ReadError, WriteError
 from hammer2_cluster.storage.files import catalog, file_data
+from hammer2_cluster.storage.files.blocks import Block, super_root_entry
 from hammer2_cluster.storage.files.directory import (
-    ExistsError,
-    FilesystemError,
-    NoSpaceError,
-    NotFoundError,
     about,
     check,
     check_name,
@@ -41,7 +38,7 @@ from hammer2_cluster.storage.files.directory import (
     wrong_with,
 )
 from hammer2_cluster.storage.files.pfs import assemble
-from hammer2_cluster.storage.files.replicas import Block, Copies, Replicas, super_root_entry
+from hammer2_cluster.storage.files.replicas import Copies, Replicas
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import StoredChains, dirhash, own

@@ -10,11 +10,13 @@ from functools import cached_property
 from hashlib import blake2b
 from typing import Final
 
+from hammer2_cluster.core.errors import DamagedError, NotFoundError
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.storage.files.blocks import identity
 from hammer2_cluster.storage.files.catalog import GIVEN_UP, Catalog, Snapshot, soft_members
-from hammer2_cluster.storage.files.directory import DamagedError, NotFoundError
-from hammer2_cluster.storage.files.replicas import Copies, Replicas, identity, leading
+from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.storage.files.view import Listing, View
-from hammer2_cluster.storage.tree.chains import UUID_BYTES, at_once
+from hammer2_cluster.storage.tree.chains import UUID_BYTES
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, PfsSubtype, PfsType
 

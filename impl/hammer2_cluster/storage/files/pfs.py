@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.errors import ExistsError, FilesystemError, NotFoundError, UnavailableError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import membership
 from hammer2_cluster.original.data import rdata
@@ -13,10 +14,6 @@ from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.topology import delete
 from hammer2_cluster.storage.files.directory import (
-    ExistsError,
-    FilesystemError,
-    NotFoundError,
-    UnavailableError,
     about,
     check,
     check_name,

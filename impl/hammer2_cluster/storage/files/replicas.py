@@ -8,13 +8,19 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.errors import DamagedError, NotFoundError
 from hammer2_cluster.core.interruptions import tolerate
 from hammer2_cluster.storage.device.device import ReadError
-from hammer2_cluster.storage.files.blocks import Block as Block  # noqa: PLC0414 - released from here
-from hammer2_cluster.storage.files.blocks import Gap, Read, below, common_gaps, file_id
-from hammer2_cluster.storage.files.blocks import identity as identity  # noqa: PLC0414 - released from here
-from hammer2_cluster.storage.files.blocks import super_root_entry as super_root_entry  # noqa: PLC0414 - released here
-from hammer2_cluster.storage.files.directory import DamagedError, NotFoundError, shown
+from hammer2_cluster.storage.files.blocks import (
+    Block,
+    Gap,
+    Read,
+    below,
+    common_gaps,
+    file_id,
+    identity,
+)
+from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, hole_of
 from hammer2_cluster.storage.files.lenders import Disk, Lenders
 from hammer2_cluster.storage.tree.blockref import Entry

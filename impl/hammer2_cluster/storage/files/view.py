@@ -4,21 +4,15 @@ from collections.abc import Callable, Mapping
 from functools import cached_property
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.errors import DamagedError, NotFoundError
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.storage.files.blocks import super_root_entry
 from hammer2_cluster.storage.files.catalog import Catalog, read_catalog
-from hammer2_cluster.storage.files.directory import DamagedError, NotFoundError, shown
+from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.file_data import BLOCK_BYTES
 from hammer2_cluster.storage.files.pfs import LABEL
-from hammer2_cluster.storage.files.replicas import (
-    UNNAMED,
-    Copies,
-    Layout,
-    Range,
-    Replicas,
-    leading,
-    super_root_entry,
-    with_lenders,
-)
-from hammer2_cluster.storage.tree.chains import at_once, dirhash
+from hammer2_cluster.storage.files.replicas import UNNAMED, Copies, Layout, Range, Replicas, leading, with_lenders
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE

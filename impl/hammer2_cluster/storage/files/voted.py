@@ -10,8 +10,9 @@ from contextlib import suppress
 from typing import Final, NamedTuple, TypeVar
 
 from hammer2_cluster.core import contracts
-from hammer2_cluster.storage.files.directory import DamagedError
-from hammer2_cluster.storage.files.replicas import Block, Copies, Replicas, identity, leading, without_outvoted
+from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.storage.files.blocks import Block, identity
+from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading, without_outvoted
 from hammer2_cluster.storage.files.view import View
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.inode_data import FileId

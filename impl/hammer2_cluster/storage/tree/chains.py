@@ -6,8 +6,7 @@ from typing import Final
 
 from fastcrc import crc64
 
-from hammer2_cluster.core.waiting import NeverWaits, Waiting
-from hammer2_cluster.core.waiting import at_once as at_once  # noqa: PLC0414 - released from this module
+from hammer2_cluster.core.waiting import NeverWaits, Waiting, at_once
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
 from hammer2_cluster.storage.tree import deletion, flush, insertion, lookup, modification
 from hammer2_cluster.storage.tree.chain import StoredChain

@@ -13,14 +13,13 @@ from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import TimedOutError
 from hammer2_cluster.core.interruptions import ordinary, tolerate
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES, Device, DeviceError, WriteError
 from hammer2_cluster.storage.device.file import FileDevice, real_path, sync_directory
 from hammer2_cluster.storage.tree.ancestry import History
 from hammer2_cluster.storage.tree.block_table import BlockTable
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.lineage import read_receipt
 from hammer2_cluster.storage.tree.making import format_volume
-from hammer2_cluster.storage.tree.old_images import OLD as OLD  # noqa: PLC0414 - released from here
 from hammer2_cluster.storage.tree.old_images import (
     OldImage,
     Record,

@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks.comparison import Difference, differences, files_on
 from hammer2_cluster.storage.device.device import Device, ReadError
 from hammer2_cluster.storage.device.frozen_queue import lost_views
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.fsck import Kind, damaged_headers, fsck, used_bytes
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.monitoring.roles import away_members

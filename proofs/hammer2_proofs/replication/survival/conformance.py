@@ -14,6 +14,7 @@ from functools import cache
 from itertools import product
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.replication.resynchronization import reclaim
@@ -21,7 +22,6 @@ from hammer2_cluster.replication.resynchronization.resync import Resync
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.images import unique_id
 from hammer2_cluster.storage.tree.layout import HEADER_BYTES, MIN_VOLUME_BYTES, header_offset
 from hammer2_cluster.storage.tree.making import format_volume, open_volume

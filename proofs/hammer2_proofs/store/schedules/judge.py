@@ -15,11 +15,11 @@ from itertools import combinations
 from traceback import walk_tb
 from typing import Final
 
+from hammer2_cluster.core.errors import FilesystemError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.runners.node import Node
-from hammer2_cluster.storage.files.directory import FilesystemError
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import StoredChains
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hammer2_cluster.core.waiting import NeverWaits, WouldWaitError
+from hammer2_cluster.core.waiting import NeverWaits, WouldWaitError, at_once
 from hammer2_cluster.storage.device.crash import (
     JournalingDevice,
     Sync,
@@ -36,7 +36,6 @@ from hammer2_cluster.storage.device.device import (
 from hammer2_cluster.storage.device.faults import EVERYWHERE, Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.tree.chains import at_once
 from tests.support.nfs import lock_as_on_nfs
 from tests.support.waiting import DEADLINE_SECONDS
 

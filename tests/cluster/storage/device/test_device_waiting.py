@@ -7,11 +7,11 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import ClusterItem
 from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.lookup import lookup
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume import Volume

@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 
 from hammer2_cluster.core import timing
 from hammer2_cluster.core.deadline import Deadline
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.storage.device.device import DeviceError, FullError
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.device.node_state import Condition, Event
 from hammer2_cluster.storage.device.queued import QueuedDevice
-from hammer2_cluster.storage.tree.chains import at_once
 from tests.support.network_kit import GatedDevice
 from tests.support.waiting import wait_until
 

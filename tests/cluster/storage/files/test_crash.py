@@ -9,7 +9,9 @@ import pytest
 from fastcrc import crc64
 
 import hammer2_cluster
+from hammer2_cluster.core.errors import NoSpaceError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.storage.device.crash import (
     JournalingDevice,
     Loss,
@@ -22,9 +24,7 @@ from hammer2_cluster.storage.device.crash import (
     whole,
 )
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.files.directory import NoSpaceError
 from hammer2_cluster.storage.files.pfs import roots_of
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.layout import HEADER_COUNT, header_offset
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume_header import generations

@@ -6,16 +6,16 @@ from collections.abc import Callable
 import pytest
 from hypothesis import settings
 
+from hammer2_cluster.core.errors import FilesystemError, NoSpaceError, UnavailableError
 from hammer2_cluster.core.outcomes import Fatal, deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.storage.device.device import DeviceError
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.files.catalog import RECORDS
-from hammer2_cluster.storage.files.directory import FilesystemError, NoSpaceError, UnavailableError
 from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.files.pfs import roots_of
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.flush import sync
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
 from hammer2_cluster.storage.tree.making import open_volume

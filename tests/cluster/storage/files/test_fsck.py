@@ -2,11 +2,11 @@
 
 from collections.abc import Callable
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.files.fsck import Kind as FsckKind
 from hammer2_cluster.storage.tree.block_table import BlockTable
 from hammer2_cluster.storage.tree.blockref import pack
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.check_codes import check_code
 from hammer2_cluster.storage.tree.freemap import Freemap
 from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET

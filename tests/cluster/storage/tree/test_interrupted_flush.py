@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from hammer2_cluster.storage.tree.chains import at_once
+from hammer2_cluster.core.waiting import at_once
 from tests.support.crash_kit import THOROUGH, SharedJournal
 from tests.support.store_kit import SIZE, Files, content_of, flush_half_way, make, memory, problems, put, reopen
 

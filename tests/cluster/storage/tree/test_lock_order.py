@@ -7,6 +7,7 @@ from typing import Any, cast
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original import lookups
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.locking import lock, unlock
@@ -16,7 +17,6 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.runners.node import Errand, Node, Suspended, suspended
 from hammer2_cluster.runners.simulated import Event, Stuck
 from hammer2_cluster.storage.tree.chain import StoredChain
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.lock_order import OutOfOrder
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType, ClusterFlag, Lookup, PfsType, Resolve

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.members import members_of
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations

@@ -9,14 +9,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.core.waiting import NeverWaits
+from hammer2_cluster.core.waiting import NeverWaits, at_once
 from hammer2_cluster.storage.device.device import FullError, WriteError
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.tree.block_table import BlockTable, is_sound
 from hammer2_cluster.storage.tree.blockref import Entry, pack, unpack
-from hammer2_cluster.storage.tree.chains import at_once, dirhash
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.check_codes import check_code, matches
 from hammer2_cluster.storage.tree.flush import sync
 from hammer2_cluster.storage.tree.freemap import Freemap, is_an_extent, units_of

@@ -5,10 +5,10 @@ from typing import Any, cast
 
 import pytest
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Blockref, Chain, ClusterItem
 from hammer2_cluster.runners.node import Fenced
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag, Error
 

@@ -6,12 +6,12 @@ from random import Random
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failure.restores import TOO_OLD, examine, too_old
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.tree import ancestry
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.images import newest_header
 from hammer2_cluster.storage.tree.lineage import read_receipt
 from hammer2_cluster.storage.tree.volume import Volume

@@ -12,7 +12,7 @@ from hammer2_cluster.original import locking
 from hammer2_cluster.storage.device.faults import FaultyDevice
 from hammer2_cluster.storage.device.response_times import ResponseTimes, slow_nodes
 from hammer2_cluster.storage.files import voted
-from hammer2_cluster.storage.files.replicas import Block
+from hammer2_cluster.storage.files.blocks import Block
 from hammer2_cluster.storage.files.voted import Vote
 from hammer2_cluster.store.api.client import connection
 from hammer2_cluster.store.api.client.connection import Connection

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem, Iocb
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_proofs.original.operations import chain_model as model
 from hammer2_proofs.original.operations.chain_model import (
     QUESTIONS,

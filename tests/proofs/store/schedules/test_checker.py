@@ -13,8 +13,8 @@ from traceback import extract_tb
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.runners.node import Suspended, suspended
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_proofs.store.schedules import judge

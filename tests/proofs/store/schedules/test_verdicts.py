@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.storage.files.directory import UnavailableError
+from hammer2_cluster.core.errors import UnavailableError
 from hammer2_proofs.store.schedules import ablation
 from hammer2_proofs.store.schedules.__main__ import main
 from hammer2_proofs.store.schedules.ablation import Tooth, bite

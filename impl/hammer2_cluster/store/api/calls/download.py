@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.replication.errors import DamagedError, NoQuorumError, NotFoundError
 from hammer2_cluster.storage.device.frozen_queue import FrozenDevice, lost_views
-from hammer2_cluster.storage.files.replicas import Copies, Layout, identity, leading
+from hammer2_cluster.storage.files.blocks import identity
+from hammer2_cluster.storage.files.replicas import Copies, Layout, leading
 from hammer2_cluster.storage.files.view import View, copy_file
 from hammer2_cluster.storage.files.voted import VotedReader
 from hammer2_cluster.store.api.client.connection import Connection

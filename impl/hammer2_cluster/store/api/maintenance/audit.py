@@ -4,6 +4,7 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks.comparison import DataDigests, differences, files_on
 from hammer2_cluster.replication.resynchronization import checkpoint
 from hammer2_cluster.storage.device.device import Device, DeviceError
@@ -12,7 +13,7 @@ from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.fsck import fsck
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.files.view import View
-from hammer2_cluster.storage.tree.chains import at_once, dirhash
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.long_work import frozen

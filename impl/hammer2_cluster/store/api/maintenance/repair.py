@@ -8,6 +8,7 @@ from hammer2_cluster.core import contracts
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks.scrub import Verified, is_damaged, recount
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.errors import DamagedError, NoQuorumError, NoSpaceError, StoreError
@@ -21,7 +22,6 @@ from hammer2_cluster.storage.files import kept
 from hammer2_cluster.storage.files.directory import about, printable, shown
 from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.files.view import View
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.members import NOT_THERE

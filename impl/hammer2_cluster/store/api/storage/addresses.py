@@ -9,10 +9,10 @@ import msgspec
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.interruptions import ordinary
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.errors import StoreError
 from hammer2_cluster.storage.device.device import DeviceError, ShortageError
 from hammer2_cluster.storage.device.file import FileDevice, copy_access, read_small_file, sync_directory, sync_file
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations
 from hammer2_cluster.store.api.storage.timed_device import Timeouts
 from hammer2_cluster.store.network.address import Address, key_files, load_keys

@@ -6,12 +6,12 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import never
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.errors import StoreError
 from hammer2_cluster.storage.device.device import Device
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.device.queued import QueuedDevice, queue_of
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_cluster.storage.tree.enlarging import copy_to_larger
 from hammer2_cluster.storage.tree.images import format_like
 from hammer2_cluster.storage.tree.members import Members, members_of

@@ -11,11 +11,11 @@ from itertools import count
 from random import Random
 from typing import Final
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.reference import Lock, NodeState, NoSpaceError, Phase, UnknownOutcomeError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.inspection import engine_of
 from hammer2_cluster.replication.disks.tree_diff import content_of, entries_below
-from hammer2_cluster.storage.tree.chains import at_once
 from hammer2_proofs.original.interleavings.cluster.interface.clusters import ClusterInForm
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FILE,
