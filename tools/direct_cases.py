@@ -27,7 +27,7 @@ from hammer2_oracle.conform.operation.directed import CHOSEN, candidate, chosen_
 from hammer2_proofs.engines.mutation.injection import compiled, read_bugs, running
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
 from hammer2_proofs.support.paths import PLAIN_PORT
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 
 ROOT: Final = Path(__file__).parent.parent
 LISTS: Final = [ROOT / "tests/oracle/conform/operation" / name for name in ("clause_bugs.toml", "rewrites.toml")]
@@ -81,7 +81,7 @@ def lines_of(case: ModelledCase) -> frozenset[Line]:
         return trace
 
     sys.settrace(trace)
-    judge_performance(case, port(), REPAIRED_3)
+    judge_performance(case, port(), REPAIRED)
     sys.settrace(None)
     return frozenset(lines)
 
@@ -89,7 +89,7 @@ def lines_of(case: ModelledCase) -> frozenset[Line]:
 def candidates(operation: str) -> list[Candidate]:
     """Return first the smallest candidate of each path, then the second of each, and so on."""
     numbers = range(int(CANDIDATES * CALLS[operation].weight))
-    cases = [(number, case) for number in numbers for case in candidate(operation, number, REPAIRED_3)]
+    cases = [(number, case) for number in numbers for case in candidate(operation, number, REPAIRED)]
     cases.sort(key=lambda pair: (not pair[1].is_real, pair[1].size))
     ranked, seen = [], Counter[frozenset[Line]]()
     for number, case in cases:
@@ -104,9 +104,9 @@ def broken_clause(case: ModelledCase) -> str | None:
     """Return the clause that the port now breaks. A port that answers as the reference does breaks none."""
     signal.setitimer(signal.ITIMER_VIRTUAL, SECONDS_FOR_A_CASE, SECONDS_FOR_A_CASE)
     try:
-        if judge_performance(case, port(), REPAIRED_3).standing is CaseResult.AGREES:
+        if judge_performance(case, port(), REPAIRED).standing is CaseResult.AGREES:
             return None
-        judgement = judge_by_contracts(case, port(), REPAIRED_3)
+        judgement = judge_by_contracts(case, port(), REPAIRED)
     finally:
         signal.setitimer(signal.ITIMER_VIRTUAL, 0)
     return None if judgement.standing is CaseResult.AGREES else judgement.field or ENDS_NORMALLY.name

@@ -11,11 +11,12 @@ def _spelling_hint(word: str, names: Collection[str]) -> str:
     return f" ({' or '.join(suggestions)}?)" if suggestions else ""
 
 
-def chosen(text: str, names: Collection[str], bases: Mapping[str, frozenset[str]]) -> frozenset[str]:
-    """Return the switches that are on in a comma-separated selection such as ``seed,+majority_tid``.
+def chosen(text: str, names: Collection[str], bases: Mapping[str, frozenset[str]], unrepaired: str) -> frozenset[str]:
+    """Return the switches that are on in a comma-separated selection such as ``repaired,-majority_tid``.
 
-    ``names`` lists all switches, and ``bases`` the named sets. Without a base, ``+name`` adds to ``seed`` and ``-name``
-    removes from ``repaired``, and all signs must be equal. Raises ValueError, which names the offending word.
+    ``names`` lists all switches, and ``bases`` the named sets. Without a base, ``+name`` adds to the set that
+    ``unrepaired`` names, and ``-name`` removes from ``repaired``; all signs must then be equal. Raises ValueError,
+    which names the offending word.
     """
     words = [word.strip() for word in text.split(",")]
     base = bases.get(words[0])
@@ -27,13 +28,13 @@ def chosen(text: str, names: Collection[str], bases: Mapping[str, frozenset[str]
         if sign not in ("+", "-") or name not in names:
             hint = _spelling_hint(word, names)
             raise ValueError(
-                f"semantics {word!r}: expected {', '.join(bases)}, or + or - and the name of a repair{hint}"
+                f"semantics {word!r}: expected {unrepaired}, repaired, or + or - and the name of a repair{hint}"
             )
         changes.append((name, sign == "+"))
     if base is None:
         if len({on for _, on in changes}) > 1:
-            raise ValueError(f"semantics {text!r}: begin with seed or repaired to mix + and -")
+            raise ValueError(f"semantics {text!r}: begin with {unrepaired} or repaired to mix + and -")
         _, is_addition = changes[0]
-        base = bases["seed" if is_addition else "repaired"]
+        base = bases[unrepaired if is_addition else "repaired"]
     last_setting = dict(changes)
     return frozenset(name for name in names if last_setting.get(name, name in base))

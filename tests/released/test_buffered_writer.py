@@ -8,7 +8,7 @@ import pytest
 from hammer2_cluster.core.errors import NoSpaceError, UnavailableError
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.storage.files.filesystem import Filesystem
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.crash_kit import THOROUGH, SharedJournal, checked
 from tests.support.store_kit import SIZE, Files, content_of, make, memory, put, reopen
@@ -71,7 +71,7 @@ def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(
 def test_a_written_slave_gets_the_tid_of_changes_that_cancel_out(masters):
     devices = memory(masters + 1, SIZE)
     store = make(
-        devices, [PfsType.MASTER] * masters + [PfsType.SLAVE], semantics=REPAIRED_2._replace(believed_writes=False)
+        devices, [PfsType.MASTER] * masters + [PfsType.SLAVE], semantics=REPAIRED._replace(believed_writes=False)
     )
     filesystem = store.mount()
     put(store, filesystem, b"brief", b"")

@@ -19,7 +19,7 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Script
-from hammer2_spec.original.semantics import REPAIRED_2, VERSION_3_REPAIRS, parse, repairs_of
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, parse, repairs_of
 
 RELEASE = Path(__file__).with_name("32d4cb0")
 SETS = json.loads((RELEASE / "sets.json").read_text())
@@ -42,9 +42,9 @@ def test_a_set_keeps_its_answers(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("repair", VERSION_3_REPAIRS)
+@pytest.mark.parametrize("repair", ACROSS_CALLS)
 def test_the_recordings_show_a_later_repair(repair):
-    semantics = REPAIRED_2._replace(**{repair: True})
+    semantics = REPAIRED._replace(**{repair: True})
     assert any(check_trace(trace, semantics) for trace in recordings("repaired-2"))
 
 
@@ -58,6 +58,6 @@ def test_conform_sends_and_expects_the_same_bytes(name):
 def test_the_costly_contracts_apply_under_repaired_2():
     bug = Edit("hammer2_cluster.original.locking:unlock", "on.chains.kfree(cluster)", "None")
     world = WORLDS["two masters"]
-    client = Client(world.specs, world.nmasters, REPAIRED_2, Script())
+    client = Client(world.specs, world.nmasters, REPAIRED, Script())
     with injected(bug, with_contracts=True), pytest.raises(Violation, match="ensure: a cluster is freed with its last"):
         PROGRAMS["from_chain"](client)

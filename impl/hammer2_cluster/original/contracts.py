@@ -30,16 +30,16 @@ from hammer2_spec.original.effects import (
     writing,
 )
 from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
-from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics, repairs_of
+from hammer2_spec.original.semantics import ACROSS_CALLS, SEED, Semantics, all_but, repairs_of
 from hammer2_spec.vocabulary import ClusterFlag
 
-ALL_REPAIRS: Final = repairs_of(REPAIRED_2)
-"""All repairs that a single call needs. A contract with these needs holds with and without the later ones."""
+ONE_CALL: Final = repairs_of(all_but(*ACROSS_CALLS))
+"""All repairs that a single call needs. A contract with these needs holds with and without the others."""
 SEQUENTIAL: Final = ("sequential",)
 """The need of a contract that reads state which late nodes or other clients may change during or after the call."""
-IDEAL: Final = ALL_REPAIRS + SEQUENTIAL
+IDEAL: Final = ONE_CALL + SEQUENTIAL
 """Those repairs, and no late node. Nodes may still fail."""
-MARKS: Final = (*ALL_REPAIRS, "marked_nodes")
+MARKS: Final = (*ONE_CALL, "marked_nodes")
 IDEAL_MARKS: Final = MARKS + SEQUENTIAL
 
 _CLUSTERS: Final = ("cluster", "cparent", "ocluster")
@@ -198,7 +198,7 @@ def search_contracts(*repairs: str) -> Callable[[Function], Function]:
             lookups.key_next_skips_no_element_of_any_member,
             lookups.key_next_leads_behind_a_disputed_element,
         ),
-        ensure(lookups.the_result_is_the_least_agreed_element_in_the_range, needs=ALL_REPAIRS, costly=True),
+        ensure(lookups.the_result_is_the_least_agreed_element_in_the_range, needs=ONE_CALL, costly=True),
         lock_order_contracts(),
         mark_contracts(reference.no_node_gains_or_loses_a_mark, derives=True),
         ensure_ideally(

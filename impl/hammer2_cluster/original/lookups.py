@@ -4,8 +4,8 @@ from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.ascent import back_to_the_directory, can_search
 from hammer2_cluster.original.contracts import (
-    ALL_REPAIRS,
     IDEAL,
+    ONE_CALL,
     SEQUENTIAL,
     ensure_ideally,
     lock_order_contracts,
@@ -156,8 +156,8 @@ async def lookup(
 
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @require(rules.has_or_has_lost_members, "a cluster with a member")
-@ensure(effects.the_end_of_a_scan_releases_the_cluster, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.a_scan_goes_on_in_the_same_cluster, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.the_end_of_a_scan_releases_the_cluster, needs=ONE_CALL, costly=True)
+@ensure(effects.a_scan_goes_on_in_the_same_cluster, needs=ONE_CALL, costly=True)
 @search_contracts("outvoted_members", "emptied_slot")
 @operation
 async def next(  # noqa: A001 - the original's name
@@ -252,8 +252,8 @@ async def _resolve_or_drop(on: Runner, cparent: Cluster, cluster: Cluster, match
     reference.a_cluster_with_an_error_has_the_verdict_of_a_vote,
     reference.a_result_with_an_error_has_the_verdict_of_a_vote,
 )
-@ensure(parent_effects.each_slot_holds_the_parent_of_its_member, needs=ALL_REPAIRS, costly=True)
-@ensure(parent_effects.parent_and_child_are_loaded_and_locked_exclusively, needs=ALL_REPAIRS, costly=True)
+@ensure(parent_effects.each_slot_holds_the_parent_of_its_member, needs=ONE_CALL, costly=True)
+@ensure(parent_effects.parent_and_child_are_loaded_and_locked_exclusively, needs=ONE_CALL, costly=True)
 @ensure(parent_effects.no_child_is_held_while_the_first_parent_is_locked, needs=IDEAL, costly=True)
 @ensure(reference.the_focus_of_the_parent_is_none_or_a_member, needs=["fresh_focus"])
 @ensure(reference.a_readable_parent_has_a_quorum_at_its_focus, needs=QUORUM + SEQUENTIAL)

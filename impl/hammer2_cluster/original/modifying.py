@@ -5,9 +5,9 @@ from typing import NamedTuple
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import KernelPanic, deref, kkassert
 from hammer2_cluster.original.contracts import (
-    ALL_REPAIRS,
     IDEAL,
     IDEAL_MARKS,
+    ONE_CALL,
     ensure_ideally,
     member_contracts,
     operation,
@@ -52,7 +52,7 @@ TABLE = slice(INODE_U, INODE_U + EMBEDDED_BYTES)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
 @parent_contracts(IDEAL_MARKS)
-@ensure(effects.each_writable_member_has_the_new_size, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_writable_member_has_the_new_size, needs=ONE_CALL, costly=True)
 @ensure(reference.success_leaves_the_focus_modified, needs=[*QUORUM, "rechecked_write"])
 @write_contracts("rechecked_write")
 @operation
@@ -146,7 +146,7 @@ async def modify_ip(on: Runner, ip: Inode | None, cluster: Cluster | None, flags
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
-@ensure(effects.each_writable_member_is_modified, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_writable_member_is_modified, needs=ONE_CALL, costly=True)
 @ensure(reference.success_leaves_the_focus_ready_for_editing, needs=[*QUORUM, "rechecked_write"])
 @write_contracts("rechecked_write")
 @operation
@@ -183,7 +183,7 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
 
 @require(rules.is_locked, "a locked cluster")
 @require(rules.the_focus_can_be_written, "a cluster whose focus is modified, loaded and free of errors")
-@snapshot(effects.blocks, name="blocks", needs=ALL_REPAIRS, costly=True)
+@snapshot(effects.blocks, name="blocks", needs=ONE_CALL, costly=True)
 @snapshot(effects.editable_members, name="able", needs=IDEAL, costly=True)
 @snapshot(effects.members_without_data, name="unloaded", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_edit_are_marked)
@@ -193,7 +193,7 @@ async def modify(on: Runner, cluster: Cluster | None, flags: int) -> int:
     writing.a_write_fails_exactly_if_it_loses_its_access,
     reference.a_member_without_data_gets_an_error,
 )
-@ensure(effects.each_writable_member_has_the_edit_but_its_own_block_table_and_identity, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_writable_member_has_the_edit_but_its_own_block_table_and_identity, needs=ONE_CALL, costly=True)
 @write_contracts("tolerant_modsync")
 @operation
 async def modsync(on: Runner, cluster: Cluster | None) -> int:

@@ -6,8 +6,8 @@ from hammer2_cluster.core.contracts import ensure, require
 from hammer2_cluster.core.contracts import snapshot as capture
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import (
-    ALL_REPAIRS,
     IDEAL,
+    ONE_CALL,
     SEQUENTIAL,
     ensure_ideally,
     error_contracts,
@@ -74,10 +74,10 @@ class Ids(NamedTuple):
     effects.the_source_keeps_its_focus,
     reference.a_cluster_with_an_error_has_the_verdict_of_a_vote,
 )
-@ensure(effects.each_snapshot_has_the_content_and_tid_of_its_own_node, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.each_snapshot_is_the_root_of_a_master_pfs, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.each_inode_is_created_as_a_root_of_that_name, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.all_snapshots_share_two_new_ids, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_snapshot_has_the_content_and_tid_of_its_own_node, needs=ONE_CALL, costly=True)
+@ensure(effects.each_snapshot_is_the_root_of_a_master_pfs, needs=ONE_CALL, costly=True)
+@ensure(effects.each_inode_is_created_as_a_root_of_that_name, needs=ONE_CALL, costly=True)
+@ensure(effects.all_snapshots_share_two_new_ids, needs=ONE_CALL, costly=True)
 @ensure_ideally(
     effects.a_snapshot_fails_only_if_too_few_members_take_it,
     effects.a_snapshot_succeeds_only_if_enough_members_take_it,

@@ -6,9 +6,9 @@ from dataclasses import replace
 from hammer2_cluster.core.contracts import ensure, require, snapshot
 from hammer2_cluster.core.outcomes import deref, kkassert
 from hammer2_cluster.original.contracts import (
-    ALL_REPAIRS,
     IDEAL,
     MARKS,
+    ONE_CALL,
     ensure_ideally,
     operation,
     parent_contracts,
@@ -63,11 +63,11 @@ def _cluster_to_create(
     reference.a_cluster_with_an_error_has_the_verdict_of_a_vote,
 )
 @parent_contracts()
-@ensure(effects.each_writable_member_is_under_the_parent_at_the_key, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.each_writable_member_is_created_as_requested, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.a_new_element_is_locked_and_belongs_to_the_pfs_of_the_parent, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.only_success_returns_a_new_cluster, needs=ALL_REPAIRS, costly=True)
-@ensure(effects.a_supplied_cluster_is_returned, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_writable_member_is_under_the_parent_at_the_key, needs=ONE_CALL, costly=True)
+@ensure(effects.each_writable_member_is_created_as_requested, needs=ONE_CALL, costly=True)
+@ensure(effects.a_new_element_is_locked_and_belongs_to_the_pfs_of_the_parent, needs=ONE_CALL, costly=True)
+@ensure(effects.only_success_returns_a_new_cluster, needs=ONE_CALL, costly=True)
+@ensure(effects.a_supplied_cluster_is_returned, needs=ONE_CALL, costly=True)
 @ensure_ideally(
     effects.every_writable_parent_is_tried,
     effects.a_failed_creation_is_undone,
@@ -146,11 +146,11 @@ async def create(
 
 @require(lambda cparent: rules.is_locked(cparent), "a locked parent")
 @require(rules.is_locked, "a locked cluster")
-@snapshot(effects.keys, name="keys", needs=ALL_REPAIRS, costly=True)
+@snapshot(effects.keys, name="keys", needs=ONE_CALL, costly=True)
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
-@ensure(effects.each_writable_member_is_under_the_parent_at_the_new_key, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_writable_member_is_under_the_parent_at_the_new_key, needs=ONE_CALL, costly=True)
 @ensure(effects.a_member_that_fails_leaves_the_parent_too, needs=IDEAL, costly=True)
 @parent_contracts()
 @write_contracts("reported_rename")
@@ -198,7 +198,7 @@ async def rename(
 @snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
-@ensure(effects.each_writable_member_is_deleted, needs=ALL_REPAIRS, costly=True)
+@ensure(effects.each_writable_member_is_deleted, needs=ONE_CALL, costly=True)
 @ensure(effects.only_writable_children_of_the_parent_are_deleted, needs=IDEAL, costly=True)
 @parent_contracts()
 @write_contracts("reported_delete")

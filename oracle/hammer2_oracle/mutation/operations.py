@@ -33,7 +33,7 @@ from hammer2_proofs.original.operations.probes import Place, modules
 from hammer2_proofs.original.operations.properties import Properties
 from hammer2_proofs.original.operations.specialised import Code
 from hammer2_proofs.support.paths import DATA
-from hammer2_spec.original.semantics import REPAIRED_3, SEED, describe
+from hammer2_spec.original.semantics import REPAIRED, SEED, describe
 
 GOLDEN: Final = DATA / "golden" / "traces-public.jsonl.xz"
 FLOOR: Final = 95
@@ -90,7 +90,7 @@ def result_of(judge: Judge, trial: Trial) -> MutantResult:
         return MutantResult(
             trial.mutant, trial.outcome, detail=f"{trial.mutant.function}; {counted(trial.tried, 'case')}"
         )
-    check = check_of(trial.operation) if judge.semantics == REPAIRED_3 else ""
+    check = check_of(trial.operation) if judge.semantics == REPAIRED else ""
     return MutantResult.of(trial.mutant, check, Outcome.KILLED)
 
 

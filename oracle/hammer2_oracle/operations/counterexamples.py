@@ -15,7 +15,7 @@ from hammer2_proofs.original.operations import sequences
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, cases, search
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, VERSION_3_REPAIRS, Semantics
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, Semantics
 
 STORED: Final = kind.STORED
 """One trace for each repair, recorded with all other repairs in force."""
@@ -45,12 +45,12 @@ def all_other_repairs(repair: str) -> Semantics:
 
 def set_with(repair: str) -> Semantics:
     """Return the set in which a repair is shown. The traces of the older findings are released under repaired-2."""
-    return REPAIRED_3 if repair in VERSION_3_REPAIRS else REPAIRED_2
+    return REPAIRED if repair in ACROSS_CALLS else REPAIRED
 
 
 def cases_for(repair: str) -> list[Case]:
     """Return the cases in which the defect of a repair is sought."""
-    if repair in VERSION_3_REPAIRS:
+    if repair in ACROSS_CALLS:
         return sequences.Bounds(1, MAX_BAD, (_STEP_OF_THE_TITLE[repair],)).cases()
     return cases(PROGRAMS, WORLDS)
 

@@ -17,7 +17,7 @@ from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted
 from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.original.semantics import SEED, Semantics, is_repaired
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.upstream.sync import repairs as of_sync
 from hammer2_spec.upstream.vote import repairs as of_vote
 
@@ -211,7 +211,7 @@ def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Seman
         raise ValueError(f"is a record of {kind.decision}, not of {decision.name}; leave out --decision")
     if kind.decision not in (*VOTES, SYNC.name) or not isinstance(semantics, Semantics):
         return semantics
-    if semantics != SEED and not is_repaired(semantics):
+    if semantics != SEED and semantics != REPAIRED:
         raise ValueError(f"is a {kind.name}, which has other repairs; select them with --decision {kind.decision}")
     repairs = of_sync if kind.decision == SYNC.name else of_vote
     return cast("Repairs", repairs.UPSTREAM if semantics == SEED else repairs.REPAIRED)

@@ -5,7 +5,7 @@ from typing import Any
 from hammer2_cluster.original.votes import DECIDING_ALONE
 from hammer2_proofs.plain.reference import Equal, as_view, specified
 from hammer2_spec.original.decision.resolve import members, quorum, votes_at, votes_needed
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 
 
@@ -13,7 +13,7 @@ def with_a_majority(cluster: Any) -> set[int]:
     """Return the members whose tid a majority has."""
     slots, nmasters = as_view(cluster)
     voters = {i for i in members(slots, nmasters, PfsType.MASTER) if slots[i].error == 0}
-    needed = votes_needed(slots, nmasters, REPAIRED_3)
+    needed = votes_needed(slots, nmasters, REPAIRED)
     present = {k for k, slot in enumerate(slots) if slot.present and nmasters is not None}
     return {k for k in present if votes_at(slots, voters, slots[k].tid) >= needed}
 
@@ -27,13 +27,13 @@ def at_most_one_tid_has_a_majority(cluster: Any) -> bool:
 def the_specification_finds_that_tid(cluster: Any) -> bool:
     """It takes the highest one."""
     slots, nmasters = as_view(cluster)
-    return all(slots[k].tid == quorum(slots, nmasters, REPAIRED_3).tid for k in with_a_majority(cluster))
+    return all(slots[k].tid == quorum(slots, nmasters, REPAIRED).tid for k in with_a_majority(cluster))
 
 
 def the_specification_has_a_quorum_exactly_then(cluster: Any) -> bool:
     """Without a PFS, there is no master to count."""
     slots, nmasters = as_view(cluster)
-    return nmasters is None or quorum(slots, nmasters, REPAIRED_3).reached == bool(with_a_majority(cluster))
+    return nmasters is None or quorum(slots, nmasters, REPAIRED).reached == bool(with_a_majority(cluster))
 
 
 ON_THE_QUORUM = (

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from hammer2_cluster.original.votes import followed, to_mark, trusted, usable, winners
 from hammer2_spec.original.decision.configuration import Slot, Verdict
 from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.original.votes.situation import Roster
 from hammer2_spec.vocabulary import (
     CHAIN_DAMAGED,
@@ -75,14 +75,14 @@ def as_roster(cluster: Any) -> Roster:
 def specified(cluster: Any) -> Verdict:
     """Return the verdict of the specification, which has the 35 properties. The previous focus plays no part in it."""
     slots, nmasters = as_view(cluster)
-    return resolve(slots, nmasters, None, cluster.flags, REPAIRED_3)
+    return resolve(slots, nmasters, None, cluster.flags, REPAIRED)
 
 
 def preferring(cluster: Any, preferred: int | None) -> Vote:
     """Return the focus, error and flags of the reference, in which a preferred slot changes only the focus."""
     slots, nmasters = as_view(cluster)
     verdict = specified(cluster)
-    return Vote(followed(slots, nmasters, verdict.focus, preferred, REPAIRED_3), verdict.error, verdict.flags)
+    return Vote(followed(slots, nmasters, verdict.focus, preferred, REPAIRED), verdict.error, verdict.flags)
 
 
 def vote_in(holder: Any) -> Vote:
@@ -104,7 +104,7 @@ def the_owner_is_found(child: Any, result: Any) -> Equal:
 def the_trusted_members_are_those_of_the_reference(cluster: Any, result: set[int]) -> Equal:
     """The operations read and write only these members."""
     slots, nmasters = as_view(cluster)
-    return result, trusted(slots, nmasters, REPAIRED_3)
+    return result, trusted(slots, nmasters, REPAIRED)
 
 
 def the_verdict_equals_the_specification(cluster: Any, result: Any) -> Equal:
@@ -137,7 +137,7 @@ def a_refusal_ends_the_access(cluster: Any, result: Any) -> Equal:
 def the_usable_members_are_those_of_the_reference(cluster: Any, access: int, result: list[int]) -> Equal:
     """These are the trusted members whose role has the access, if the cluster has it too."""
     slots, nmasters = as_view(cluster)
-    believed = trusted(slots, nmasters, REPAIRED_3)
+    believed = trusted(slots, nmasters, REPAIRED)
     return result, sorted(usable(as_roster(cluster), believed, set(), cluster.flags & access))
 
 

@@ -17,7 +17,7 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import cases
-from hammer2_spec.original.semantics import REPAIRED_2, SEED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, PfsType, Resolve
 
 
@@ -60,7 +60,7 @@ class Obedient:
 
 
 def runner(*missing):
-    return Sequential(Obedient(), REPAIRED_2._replace(**dict.fromkeys(missing, False)))
+    return Sequential(Obedient(), REPAIRED._replace(**dict.fromkeys(missing, False)))
 
 
 def masters(*tids, under=None):
@@ -198,7 +198,7 @@ def test_null_ends_as_in_c():
 
 
 def test_a_runner_waives_only_the_named_kind_of_contract():
-    on = Waiving(Obedient(), REPAIRED_2, [Kind.POSTCONDITION])
+    on = Waiving(Obedient(), REPAIRED, [Kind.POSTCONDITION])
     with bug(*HALF_IS_A_QUORUM):
         cluster = locked(on, masters(5, None))
     with pytest.raises(ViolationError, match="lock requires an unlocked cluster"):

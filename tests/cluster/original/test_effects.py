@@ -23,7 +23,7 @@ from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Script
 from hammer2_spec.original.effects.entry import Entry
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, SEED
+from hammer2_spec.original.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
 
@@ -51,7 +51,7 @@ def only(rule):
     return patch.object(Contracts, "checks_of", checks_of)
 
 
-def run(program, world, script, semantics=REPAIRED_2):
+def run(program, world, script, semantics=REPAIRED):
     client = Client(WORLDS[world].specs, WORLDS[world].nmasters, semantics, script)
     client.model.lenient = True
     PROGRAMS[program](client)
@@ -64,7 +64,7 @@ def test_a_bug_breaks_its_rule(name):
     program, world, *answers = BUGS[name].check.split("; ")
     picks = list(map(int, answers))
     is_about_marks = rule.startswith("marks.") or (rule.startswith("reference.") and re.search("mark|damaged", rule))
-    semantics = REPAIRED_3 if is_about_marks else REPAIRED_2  # the older rules must still apply to the store
+    semantics = REPAIRED if is_about_marks else REPAIRED  # the older rules must still apply to the store
     run(program, world, Script(picks), semantics)
     words = rule.partition(".")[2].replace("_", " ")
     with (
@@ -144,7 +144,7 @@ def test_the_log_outlasts_the_entry_that_began_it():
 def test_beside_a_super_root_exactly_the_masters_with_a_quorum_take_a_snapshot():
     def snapshot(faults):
         answers = NamedAnswers(0, 0, lambda: client.model.last_node)
-        client = Client((NodeSpec(PfsType.SUPROOT), NodeSpec(), NodeSpec(), NodeSpec(tid=4)), 3, REPAIRED_3, answers)
+        client = Client((NodeSpec(PfsType.SUPROOT), NodeSpec(), NodeSpec(), NodeSpec(tid=4)), 3, REPAIRED, answers)
         answers.name(faults)
         root = client.top()
         assert client.lock(root)
@@ -163,7 +163,7 @@ def test_beside_a_super_root_exactly_the_masters_with_a_quorum_take_a_snapshot()
 
 
 def test_a_snapshot_chooses_a_new_focus_if_a_mark_has_cost_its_first_vote_the_quorum():
-    client = Client(WORLDS["three masters"].specs, 3, REPAIRED_3, Script([1]))
+    client = Client(WORLDS["three masters"].specs, 3, REPAIRED, Script([1]))
     root = client.top()
     assert client.lock(root)
     assert root.focus.hmp == 1

@@ -13,7 +13,7 @@ from hammer2_cluster.runners.simulated import Simulation
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_proofs.original.operations.search import Script
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, Lookup, PfsType, Resolve
 
 MASTER = NodeSpec()
@@ -24,7 +24,7 @@ class Nodes:
     """A client whose calls fail if they need a stalled node, unless they may wait for it."""
 
     def __init__(self, specs):
-        judge = Judge(specs, 0, REPAIRED_2, Script())
+        judge = Judge(specs, 0, REPAIRED, Script())
         self.model, self.top = judge.model, judge.top()
         self.sim = Simulation(len(specs), instant_answers=True)
         self.on = self.sim.client("me", CallLog(self.model))
@@ -118,8 +118,8 @@ def test_the_check_method_and_the_flags_reach_a_late_member(lost):
     if lost is not None:
         nodes.lose(lost)
     accessors.setmethod_check(nodes.on, nodes.top, 3)
-    accessors.set_chainflags(nodes.top, ChainFlag.UNLINKED | ChainFlag.BMAPUPD, REPAIRED_2)
-    accessors.clr_chainflags(nodes.top, ChainFlag.UNLINKED, REPAIRED_2)
+    accessors.set_chainflags(nodes.top, ChainFlag.UNLINKED | ChainFlag.BMAPUPD, REPAIRED)
+    accessors.clr_chainflags(nodes.top, ChainFlag.UNLINKED, REPAIRED)
     assert accessors.bref(nodes.top).methods >> 4 == 3
     nodes.stall()
     states = {slot: (chain.bref.methods >> 4, chain.flags) for slot, chain in nodes.top.members()}
@@ -128,8 +128,8 @@ def test_the_check_method_and_the_flags_reach_a_late_member(lost):
 
 def test_a_copy_knows_the_members_that_have_answered():
     nodes = modified_root(3)
-    accessors.set_chainflags(nodes.top, ChainFlag.UNLINKED, REPAIRED_2)
-    assert accessors.isunlinked(nodes.run(life_cycle.copy, nodes.top), REPAIRED_2)
+    accessors.set_chainflags(nodes.top, ChainFlag.UNLINKED, REPAIRED)
+    assert accessors.isunlinked(nodes.run(life_cycle.copy, nodes.top), REPAIRED)
 
 
 def test_delete_waits_for_its_parent():

@@ -13,7 +13,7 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_proofs.original.operations.search import Script
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import Error, PfsType
 from tests.support.paths import ROOT
 
@@ -60,7 +60,7 @@ class InThePort(Load):
 
 
 class InSequence(Load):
-    def __init__(self, failing, semantics=REPAIRED_3):
+    def __init__(self, failing, semantics=REPAIRED):
         super().__init__(failing)
         judge = Judge(MASTERS, 0, semantics, Script())
         self.pfs = judge.model.pfs
@@ -73,11 +73,11 @@ class AtOnce(Load):
 
     def __init__(self, failing, specs, order):
         super().__init__(failing)
-        judge = Judge(specs, 0, REPAIRED_3, Script())
+        judge = Judge(specs, 0, REPAIRED, Script())
         self.model, self.pfs, self.order = judge.model, judge.model.pfs, order
         self.model.chooser.choose = self.choose
         self.simulation = Simulation(3)
-        on = self.simulation.client("me", CallLog(self.model), REPAIRED_3)
+        on = self.simulation.client("me", CallLog(self.model), REPAIRED)
         data.load_async(on, judge.top(), self.deliver, None)
 
     def choose(self, question, answers):
@@ -147,7 +147,7 @@ def test_the_load_waits_for_no_marked_node_of_another_version():
 
 
 def test_an_older_set_of_repairs_heeds_no_mark():
-    load = InSequence({0}, REPAIRED_2)
+    load = InSequence({0}, REPAIRED)
     load.pfs.behind.add(1)
     while load.step():
         pass

@@ -19,7 +19,7 @@ from hammer2_cluster.reference.links.messages import MAX_MESSAGE_BYTES
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.storage.tree.chains import StoredChains, no_uuids
 from hammer2_cluster.storage.tree.layout import MAX_RADIX
-from hammer2_spec.original.semantics import REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 from tests.cluster.reference import link_node
 from tests.cluster.reference.link_node import MASTERS, SocketWire
@@ -36,7 +36,7 @@ class Client:
     def __init__(self, stack):
         self.runner = stack.enter_context(closing(Inline(MASTERS)))
         self.chains = LinkedChains(StoredChains([]), no_uuids)
-        self.on = self.runner.client(0, CallLog(self.chains), REPAIRED_2)
+        self.on = self.runner.client(0, CallLog(self.chains), REPAIRED)
         self.root = self.chains.kmalloc()
         self.root.pmp = Pfs(0, [PfsType.MASTER] * MASTERS + [PfsType.NONE] * (MAXCLUSTER - MASTERS), MASTERS)
         self.root.refs, self.root.nchains = 1, MASTERS
@@ -84,7 +84,7 @@ def test_the_operations_run_on_nodes_in_other_processes_and_no_message_is_much_l
 
         delivered = []
         file = client.find(directory, op.dirhash(FILE_NAME), op.Lookup.NODATA)
-        op.load_async(Sequential(client.chains, REPAIRED_2), file, delivered.append, None)
+        op.load_async(Sequential(client.chains, REPAIRED), file, delivered.append, None)
         assert [FILE_NAME in iocb.dio for iocb in delivered] == [True]
 
         client.processes[1].kill()

@@ -7,10 +7,10 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_spec.original.semantics import VERSION_2_REPAIRS, VERSION_3_REPAIRS
+from hammer2_spec.original.semantics import ACROSS_CALLS, VERSION_2_REPAIRS
 from tests.support.paths import PORTS
 
-LATER_REPAIRS = (*VERSION_2_REPAIRS, *VERSION_3_REPAIRS)
+LATER_REPAIRS = (*VERSION_2_REPAIRS, *ACROSS_CALLS)
 ONE_MASTER_AHEAD = ("--nmasters", "0", "master:6", "master:5", "master:5")
 PORT = ("--slots", "0", "--examples", "0", "--", sys.executable, str(PORTS / "fake_implementation.py"))
 
@@ -44,7 +44,7 @@ def test_the_advised_value_drops_only_the_named_repair():
 
 def test_a_later_repair_that_was_named_is_not_reported():
     result = run("resolve", "--semantics=-counted_masters", *ONE_MASTER_AHEAD)
-    assert named_repairs(result) == ["isolated_errors", "cleared_access", *VERSION_3_REPAIRS]
+    assert named_repairs(result) == ["isolated_errors", "cleared_access", *ACROSS_CALLS]
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from hammer2_oracle.testing import DecisionMachine
 from hammer2_proofs.support.machines import Simplifications
 from hammer2_spec.original.decision.configuration import Configuration, Slot, Verdict
 from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 __all__ = ["Configuration", "PfsType", "ResolveMachine", "Slot"]  # the names in a printed failure
@@ -26,7 +26,7 @@ def _simpler(configuration: Configuration) -> Iterator[Configuration]:
 class ResolveMachine(DecisionMachine):
     """DecisionMachine with the specification in the place of a port."""
 
-    semantics = REPAIRED_3
+    semantics = REPAIRED
     simplifications: ClassVar[Simplifications] = {"configuration": _simpler}
 
     def shortcut(self) -> tuple[str, dict[str, object]]:

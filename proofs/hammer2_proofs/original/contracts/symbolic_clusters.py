@@ -20,7 +20,7 @@ from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.contracts.bounds import ANCESTORS, COUNT_MAX, MEMBERS
-from hammer2_spec.original.semantics import REPAIRED_3, SEED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, NMASTERS_MAX, TID_MAX, ChainFlag
 
 WORDS = frozenset({"flags", "check_algo"})
@@ -228,7 +228,7 @@ def make_runner(make: SymbolicFactory) -> Sequential:
 
 def make_semantics(make: SymbolicFactory) -> Semantics:
     """Choose repaired-3 or no repairs. Without marks, an accessor does the same under repaired-2."""
-    return REPAIRED_3 if make.space.smt_fork(desc="is_repaired") else SEED
+    return REPAIRED if make.space.smt_fork(desc="is_repaired") else SEED
 
 
 class _ExactFloat:

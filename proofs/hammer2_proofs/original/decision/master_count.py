@@ -3,12 +3,12 @@
 The *count* is ``pfs_nmasters``. If it is below the number of masters, two quorums can be disjoint: with three masters
 and a count of 1, each master is a quorum alone. The repair raises it to the number of slots configured as masters.
 
-``REPAIRED`` is the first set of repairs. ``REPAIRED_2`` adds three, of which only this one affects resolve. For each
-number of slots, one obligation says that ``REPAIRED_2`` decides as ``REPAIRED`` does on the raised count. So the
+``REPAIRED`` is the first set of repairs. ``REPAIRED`` adds three, of which only this one affects resolve. For each
+number of slots, one obligation says that ``REPAIRED`` decides as ``REPAIRED`` does on the raised count. So the
 properties that are proved of ``REPAIRED`` carry over. The other obligations prove ``INTERSECTION``: whatever the stored
 count is, two clients that may write share a master, and two clients at one moment see the same tid.
 
-The first kind of obligation leaves the later switches symbolic, so all of this holds for ``REPAIRED_3`` too.
+The first kind of obligation leaves the later switches symbolic, so all of this holds for ``REPAIRED`` too.
 """
 
 from collections.abc import Iterator
@@ -22,7 +22,7 @@ from hammer2_proofs.original.decision.inputs import any_configuration, any_seman
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
 from hammer2_spec.original.decision.resolve import resolve, votes_at
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, repairs_of
+from hammer2_spec.original.semantics import REPAIRED, repairs_of
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 
@@ -38,7 +38,7 @@ def obligations(wanted: Wanted) -> Iterator[Obligation]:
             nmasters = Optional(optional(configuration.pfs_nmasters).none, optional(raised.pfs_nmasters).value)
             # ``equivalence`` proves that resolve raises nothing.
             expected = lifter.lift(resolve, raised.slots, nmasters, raised.prior, raised.flags, REPAIRED)
-            same = equal(lifter.lift(resolve, *configuration, any_semantics(repairs_of(REPAIRED_2))), expected)
+            same = equal(lifter.lift(resolve, *configuration, any_semantics(repairs_of(REPAIRED))), expected)
             yield Obligation(name, domain, conjunction(is_defined, equal(nmasters, raised.pfs_nmasters), same))
     for prop in INTERSECTION:
-        yield from property_proofs.obligations(prop, REPAIRED_2, wanted)
+        yield from property_proofs.obligations(prop, REPAIRED, wanted)

@@ -6,7 +6,7 @@ from typing import Final, TypedDict
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, check_short_runs
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_spec.original.semantics import REPAIRED_2, repairs_of
+from hammer2_spec.original.semantics import REPAIRED, repairs_of
 
 STORED: Final = RESULTS / "repair_traces.json"
 _SMALL: Final = World(clients=1, writes=1, faults=2)
@@ -49,7 +49,7 @@ def stored() -> dict[str, Detection | None]:
 def store() -> None:
     """Find all detections again, and store them."""
     detections = {}
-    for repair in repairs_of(REPAIRED_2):
+    for repair in repairs_of(REPAIRED):
         detections[repair] = detection_of(repair)
         print(f"without {repair}: {'fails' if detections[repair] else 'passes'}", flush=True)
     STORED.write_text(json.dumps(detections, indent=1) + "\n", encoding="utf-8")

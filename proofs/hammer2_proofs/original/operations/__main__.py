@@ -26,7 +26,7 @@ from hammer2_proofs.original.operations.programs import ATTACHING, PROGRAMS, UND
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, cases, search
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 
 MAX_BAD = 2
 SHARE = 4
@@ -161,17 +161,17 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
         answers = "every combination of answers" if limit is None else f"up to {limit} bad answers in a run"
         summary = f"{counted(len(by_limit[limit]), 'case')} with {answers}"
         total = complete if limit is None else bounded
-        pieces.append(Piece(partial(search, by_limit[limit], REPAIRED_3, limit), total, summary))
+        pieces.append(Piece(partial(search, by_limit[limit], REPAIRED, limit), total, summary))
     every, fewer = cases(PROGRAMS, WORLDS), max(most_bad - 1, 0)
     summary = f"{counted(len(every), 'case')} under repaired-2, with up to {fewer} bad answers in a run"
-    pieces.append(Piece(partial(search, every, REPAIRED_2, fewer), as_in_the_store, summary))
+    pieces.append(Piece(partial(search, every, REPAIRED, fewer), as_in_the_store, summary))
     for bounds in sequences.QUICK if quick or most_bad < MAX_BAD else sequences.FULL:
         of_this_size = bounds.cases()
         summary = (
             f"{counted(len(of_this_size), 'sequence')} of {counted(bounds.length, 'step')} and a read of everything, "
             f"with up to {bounds.most_bad} bad answers in a run"
         )
-        pieces.append(Piece(partial(search, of_this_size, REPAIRED_3, bounds.most_bad), across, summary))
+        pieces.append(Piece(partial(search, of_this_size, REPAIRED, bounds.most_bad), across, summary))
     pieces.append(Piece(extras.counterexamples, bounded))
     try:
         for piece, coverage in zip(pieces, results_of(_searched, pieces), strict=True):

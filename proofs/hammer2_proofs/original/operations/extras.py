@@ -18,7 +18,7 @@ from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, World, cases, search
 from hammer2_spec.original.decision.configuration import Configuration
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, KEY_MAX, Lookup, PfsType, Resolve
 
 CACHES: Final = {
@@ -118,7 +118,7 @@ def counterexamples(coverage: Coverage) -> Iterator[Counterexample]:
             sequential.append(Case(choice, partial(narrow, prefer, damaged), name, world))
             without_faults.append(Case(choice, partial(narrow_with_a_slow_node, prefer, damaged), name, world))
     with asserting_hypotheses():  # the search for late nodes has no read-only lock
-        found = [*search(sequential, REPAIRED_3, 1, coverage), *search(without_faults, REPAIRED_3, 0, coverage)]
+        found = [*search(sequential, REPAIRED, 1, coverage), *search(without_faults, REPAIRED, 0, coverage)]
     yield from found
     miscounted = {"two masters that count as one": World((NodeSpec(keys=(1,)), NodeSpec(keys=(2,))), 1)}
     yield from search(cases({"find one of two winners": find_one_of_two_winners}, miscounted), REPAIRED, 0, coverage)

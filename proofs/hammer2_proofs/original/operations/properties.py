@@ -23,7 +23,7 @@ from hammer2_proofs.original.operations.probes import Way, note_ways
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, cases, runs
 from hammer2_proofs.support.isolation import in_subprocess
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 
 Result = TypeVar("Result")
 
@@ -43,7 +43,7 @@ class CoveringRun(NamedTuple):
 
     def wrong_in(self) -> str | None:
         """Return the operation after which a rule is violated, if any."""
-        violation = self.case.run(REPAIRED_3, self.picks)[2]
+        violation = self.case.run(REPAIRED, self.picks)[2]
         return None if violation is None else violation.operation
 
 
@@ -65,7 +65,7 @@ def covering_runs(every: Sequence[Case], most_bad: int) -> list[CoveringRun | Mi
 
     def work() -> list[tuple[int, tuple[int, ...]]]:
         number = {(case.program_name, case.world_name): n for n, case in enumerate(every)}
-        kept = _first_of_each_coverage(runs(every, REPAIRED_3, most_bad, Coverage()), lambda run: run.case.world_name)
+        kept = _first_of_each_coverage(runs(every, REPAIRED, most_bad, Coverage()), lambda run: run.case.world_name)
         return [(number[run.case.program_name, run.case.world_name], run.picks) for run in kept]
 
     return [CoveringRun(every[n], picks) for n, picks in in_subprocess(work)]
@@ -103,7 +103,7 @@ class Properties:
     """The selected runs, simplest first, then the misuses, then the runs with a late member."""
 
     name = "properties"
-    semantics = REPAIRED_3
+    semantics = REPAIRED
     straight = False
 
     def __init__(self, most_bad: int = MAX_BAD) -> None:

@@ -9,7 +9,7 @@ from hammer2_cluster.original.resolve import resolve
 from hammer2_proofs.original.votes import mark_model, outlines
 from hammer2_proofs.original.votes.outlines import STEPS, Step
 from hammer2_spec.original.decision.configuration import ABSENT, Slot
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes.marks import Event, Kind, State
 from hammer2_spec.original.votes.situation import Call, End, Member, Node, Result, Situation
@@ -57,8 +57,8 @@ def _after_a_new_vote(s: Situation) -> Situation:
     if not outlines.is_known(outlines.given(s)):
         s = s._replace(nodes=tuple(node._replace(arrives=False, disconnects=False) for node in s.nodes))
     slots = given_slots(s)
-    verdict = resolve(slots, s.roster.nmasters, None, s.flags, REPAIRED_3)
-    focus = votes.followed(slots, s.roster.nmasters, verdict.focus, s.focus, REPAIRED_3)
+    verdict = resolve(slots, s.roster.nmasters, None, s.flags, REPAIRED)
+    focus = votes.followed(slots, s.roster.nmasters, verdict.focus, s.focus, REPAIRED)
     return s._replace(focus=focus, lost_tid=None, flags=verdict.flags, error=verdict.error)
 
 

@@ -13,7 +13,7 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.votes.scripted import Chains, Client
 from hammer2_spec.original.decision.configuration import ABSENT
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
 from hammer2_spec.original.votes.terms import ACCESS, SEARCHES
 from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, KEY_MAX, ChainFlag, PfsType
@@ -52,7 +52,7 @@ class Replay:
         """marked: the marked nodes of a run under ``repaired-3``, or None for a run under ``repaired-2``."""
         self._situation = situation
         self._chains = Chains(situation)
-        self._on = Client(self._chains, REPAIRED_2 if marked is None else REPAIRED_3)
+        self._on = Client(self._chains, REPAIRED if marked is None else REPAIRED)
         self._first_marked = marked or set()
         self._marked = set() if self._chains.pfs is None else self._chains.pfs.behind
         self._marked.update(self._first_marked)

@@ -188,7 +188,7 @@ def switches_of(name: str, semantics: str) -> frozenset[str]:
         raise ValueError(f"{name} has no mechanisms: --semantics is for {' and '.join(MECHANISMS_OF)}")
     names = MECHANISMS_OF[name]
     original = ORIGINAL_MECHANISMS & {*names}
-    on = chosen(semantics, names, {"original": original, "seed": original, "repaired": frozenset(names)})
+    on = chosen(semantics, names, {"original": original, "seed": original, "repaired": frozenset(names)}, "original")
     return frozenset(f"without-{mechanism}" for mechanism in names if mechanism not in on)
 
 

@@ -48,7 +48,7 @@ REPAIRED: Final = applying(NAMES)
 def parse(text: str) -> Repairs:
     """Read ``upstream``, ``repaired``, ``repaired-vote``, ``+name,...`` or ``-name,...``. Raise ValueError."""
     bases = {"upstream": (), "seed": (), "repaired": NAMES, "repaired-vote": OF_THE_VOTE}
-    return applying(chosen(text, NAMES, {name: frozenset(on) for name, on in bases.items()}))
+    return applying(chosen(text, NAMES, {name: frozenset(on) for name, on in bases.items()}, "upstream"))
 
 
 def describe(repairs: Repairs) -> str:

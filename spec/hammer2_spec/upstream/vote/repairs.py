@@ -44,7 +44,7 @@ def parse(text: str) -> Repairs:
         ValueError: a word is unknown, or + and - are mixed without a named set.
     """
     bases = {"upstream": frozenset[str](), "seed": frozenset[str](), "repaired": frozenset(Repairs._fields)}
-    return Repairs(**dict.fromkeys(chosen(text, Repairs._fields, bases), True))
+    return Repairs(**dict.fromkeys(chosen(text, Repairs._fields, bases, "upstream"), True))
 
 
 def describe(repairs: Repairs) -> str:

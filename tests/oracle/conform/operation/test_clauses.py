@@ -21,7 +21,7 @@ from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.output.operation_text import drawn_operation
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_spec.original.breach import Holds
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from tests.support.paths import ROOT
 from tests.support.port_kit import InProcess
 
@@ -42,13 +42,13 @@ def port(monkeypatch):
 
 @cache
 def directed(operation):
-    return [*directed_cases(REPAIRED_3, [operation])]
+    return [*directed_cases(REPAIRED, [operation])]
 
 
 def failure_of(bug, port, words):
     """Return the first report on a directed case whose clause has these words."""
     with bug.injected():
-        judgements = (judge_by_contracts(case, port, REPAIRED_3) for case in directed(bug.check))
+        judgements = (judge_by_contracts(case, port, REPAIRED) for case in directed(bug.check))
         return next(each for each in judgements if each.standing is CaseResult.DIFFERS and words in each.field)
 
 
@@ -75,8 +75,8 @@ def test_a_harmful_rewrite_fails_a_directed_case(name, port):
 @pytest.mark.parametrize("operation", CALLS)
 def test_the_directed_cases_exist_and_the_reference_passes_them(operation):
     numbers = {number for group in chosen_numbers()[operation].values() for number in group}
-    assert all(any(candidate(operation, number, REPAIRED_3)) for number in numbers)
-    for semantics in REPAIRED_2, REPAIRED_3:
+    assert all(any(candidate(operation, number, REPAIRED)) for number in numbers)
+    for semantics in REPAIRED, REPAIRED:
         cases = [*filter(is_specified, directed_cases(semantics, [operation]))]
         assert len(cases) > len(numbers) / 2
         for case in cases:
@@ -93,7 +93,7 @@ def test_every_postcondition_that_binds_a_port_says_what_it_has_found():
 def test_a_report_has_the_value_found_the_value_allowed_and_the_answer_of_the_reference(port):
     unmarked = [case for case in directed("parent") if not case.question.world.pmps[0].behind]
     with BUGS["the parent follows the focus of the child"].injected():
-        failure = next(filter(attrgetter("clause"), (judge_by_contracts(case, port, REPAIRED_3) for case in unmarked)))
+        failure = next(filter(attrgetter("clause"), (judge_by_contracts(case, port, REPAIRED) for case in unmarked)))
     child = failure.case.question.world.clusters[failure.case.question.args["cluster"]]
     allowed, clause = f"slot {child.slots.index(child.focus)}", failure.clause
     assert (clause.subject, re.split("[,;]", clause.allowed)[0]) == ("result.focus", allowed)
@@ -116,17 +116,17 @@ def test_a_report_shows_the_flag_of_a_chain_that_is_no_member(port):
 
 def test_a_shrunk_case_has_the_answer_of_the_reference_to_its_own_faults(port):
     with REWRITES["a deletion always succeeds"].injected():
-        judgements = [judge_by_contracts(case, port, REPAIRED_3) for case in directed("delete")]
+        judgements = [judge_by_contracts(case, port, REPAIRED) for case in directed("delete")]
         failures = [each for each in judgements if each.standing is CaseResult.DIFFERS]
-        pairs = [(found.case, smallest(found, port, REPAIRED_3).case) for found in failures]
+        pairs = [(found.case, smallest(found, port, REPAIRED).case) for found in failures]
     assert any(found.calls != shrunk.calls for found, shrunk in pairs)
     for _, shrunk in pairs:
-        require_possible(shrunk, REPAIRED_3)
+        require_possible(shrunk, REPAIRED)
 
 
 # Before modsync and rename, another write has already marked the node with the other tid.
 @pytest.mark.parametrize("operation", [name for name in VOTING if name not in ("modsync", "rename")])
 def test_a_vote_on_32_bits_of_the_tids_fails_a_directed_case(operation, port):
     with injected(Edit("vote:trusted", "tid_at(cluster, slot)", "tid_at(cluster, slot) % 2**32")):
-        results = {judge_by_contracts(case, port, REPAIRED_3).standing for case in directed(operation)}
+        results = {judge_by_contracts(case, port, REPAIRED).standing for case in directed(operation)}
     assert results > {CaseResult.AGREES}

@@ -17,7 +17,7 @@ from hammer2_oracle.conform.operation.generation import cases_with_faults, fault
 from hammer2_oracle.conform.run import Plan
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_proofs.engines.mutation.injection import read_bugs
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
 from tests.support.port_kit import InProcess
@@ -39,13 +39,13 @@ def port(monkeypatch):
 
 @cache
 def cases_of(operation, examples=DEFAULT.examples, seed=DEFAULT.seed):
-    fault_free = fault_free_cases(REPAIRED_3, DEFAULT.programs, [operation])
-    with_faults = *directed_cases(REPAIRED_3, [operation]), *cases_with_faults(REPAIRED_3, examples, seed, [operation])
+    fault_free = fault_free_cases(REPAIRED, DEFAULT.programs, [operation])
+    with_faults = *directed_cases(REPAIRED, [operation]), *cases_with_faults(REPAIRED, examples, seed, [operation])
     return [*filter(is_specified, (*fault_free, *with_faults))]
 
 
 def failures(judge, port, cases):
-    judgements = (judge(case, port, REPAIRED_3) for case in cases)
+    judgements = (judge(case, port, REPAIRED) for case in cases)
     return (judgement for judgement in judgements if judgement.standing is not CaseResult.AGREES)
 
 
@@ -69,7 +69,7 @@ def test_a_harmful_rewrite_differs_and_breaks_its_rule(name, port):
 def test_a_failure_keeps_only_the_faults_that_it_needs(port):
     with REWRITES["a deletion always succeeds"].injected():
         found = max(failures(judge_by_contracts, port, cases_of("delete")), key=lambda one: len(one.case.layer.faults))
-        shrunk = smallest(found, port, REPAIRED_3)
+        shrunk = smallest(found, port, REPAIRED)
     assert shrunk.kind == found.kind
     assert 0 < len(shrunk.case.layer.faults) < len(found.case.layer.faults)
 
@@ -78,7 +78,7 @@ def test_a_failure_keeps_only_the_faults_that_it_needs(port):
 def test_a_report_shows_the_calls_that_a_fault_has_left_undone(operation, port):
     outcomes = set()
     for case in cases_of(operation):
-        judged = judge_by_contracts(case, port, REPAIRED_3)
+        judged = judge_by_contracts(case, port, REPAIRED)
         lines = [line for of_call in answers(judged.performance.question, judged.made) for line in of_call]
         is_shown = any(line.startswith("injected fault") and "deleted" in line for line in lines)
         has_fault = "not done" in str(case.layer.faults)

@@ -13,7 +13,7 @@ from hammer2_oracle.vectors.branches import described, every_way, reasons
 from hammer2_proofs.original.operations.probes import note_ways
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.support.isolation import in_subprocess
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_3, RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
 from hammer2_spec.vocabulary import Delete
 
 pytestmark = pytest.mark.slow
@@ -40,7 +40,7 @@ def ways_taken(semantics):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("semantics", [SEED, WITH_RESOLVE_REPAIRED, REPAIRED, REPAIRED_3], ids=describe)
+@pytest.mark.parametrize("semantics", [SEED, WITH_RESOLVE_REPAIRED, REPAIRED, REPAIRED], ids=describe)
 def test_the_default_cases_take_exactly_the_branches_of_legal_calls(semantics):
     every = every_way(semantics)
     of_defined, of_all = in_subprocess(lambda: ways_taken(semantics))
@@ -52,7 +52,7 @@ def test_the_default_cases_take_exactly_the_branches_of_legal_calls(semantics):
 @pytest.mark.parametrize("seed", [Plan().seed, 1])
 def test_the_default_cases_undo_the_creation_of_new_and_of_supplied_elements(seed):
     """The branch that chooses the flags is also taken if no node has anything to undo, so coverage cannot show this."""
-    cases = random_cases(REPAIRED_3, Plan().examples, seed, ["create"])
+    cases = random_cases(REPAIRED, Plan().examples, seed, ["create"])
     flags = {call.flags for case in cases for call in case.calls if isinstance(call, ChainDelete)}
     assert flags == {0, Delete.PERMANENT}
 
@@ -61,7 +61,7 @@ def some_semantics():
     random = Random(7)
     shares = (0.1, 0.3, 0.5, 0.5, 0.7, 0.9)
     drawn = [Semantics(*(random.random() < share for _ in SEED)) for share in shares]
-    return [SEED, REPAIRED_3._replace(no_pfs_root=False), *drawn]
+    return [SEED, REPAIRED._replace(no_pfs_root=False), *drawn]
 
 
 @pytest.mark.parametrize("semantics", some_semantics())

@@ -9,7 +9,7 @@ from hammer2_oracle.conform.operation.checker import judge_performance
 from hammer2_oracle.conform.operation.generation import random_cases
 from hammer2_oracle.conform.run import Plan
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from tests.support.paths import ROOT
 from tests.support.port_kit import InProcess
 
@@ -117,7 +117,7 @@ BUGS = {
 
 
 def agrees(port, case):
-    return judge_performance(case, InProcess(port), REPAIRED_3).standing is CaseResult.AGREES
+    return judge_performance(case, InProcess(port), REPAIRED).standing is CaseResult.AGREES
 
 
 @pytest.mark.long
@@ -125,7 +125,7 @@ def agrees(port, case):
 def test_the_plain_port_passes_and_fails_with_each_bug(operation, monkeypatch):
     monkeypatch.syspath_prepend(ROOT / "examples" / "repaired")
     port = importlib.import_module("port")
-    cases = [*random_cases(REPAIRED_3, Plan().examples, Plan().seed, [operation])]
+    cases = [*random_cases(REPAIRED, Plan().examples, Plan().seed, [operation])]
     assert all(agrees(port, case) for case in cases)
     for bug in BUGS[operation]:
         with injected(bug):

@@ -11,7 +11,7 @@ from hammer2_oracle.selfcheck.fuzz.player import new_player
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import Judge, Violation
 from hammer2_proofs.original.operations.machine import OperationsMachine
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 
 SEEDED = (
     "steps1.eNqlUtFuwyAM_BXkZx7Sae22_EpUIUJMiUpxBERRNu3fR1jaZtPabt0bxsed70wF1KGXsSUXgFcV1LhrHfA3CIgNlJvHouAwkLepgGg"
@@ -78,12 +78,12 @@ def test_new_runs_have_both_sets_of_repairs(monkeypatch):
     turn = machines.Turn("operations", seed=1)
     turn.generate_runs(20)
     assert turn.failed is None
-    assert min(sets[REPAIRED_2], sets[REPAIRED_3]) >= 5
+    assert min(sets[REPAIRED], sets[REPAIRED]) >= 5
 
 
 @pytest.mark.parametrize(
     ("version", "semantics"),
-    [({}, REPAIRED_2), ({"version": 2}, REPAIRED_3), ({"version": 2, "as_in_the_store": True}, REPAIRED_2)],
+    [({}, REPAIRED), ({"version": 2}, REPAIRED), ({"version": 2, "as_in_the_store": True}, REPAIRED)],
 )
 def test_only_a_run_of_repaired_2_lacks_the_rule_across_calls(version, semantics):
     player = new_player("operations")
@@ -91,4 +91,4 @@ def test_only_a_run_of_repaired_2_lacks_the_rule_across_calls(version, semantics
     player.machine.client.model.nodes[0].elements()[0].parent = None
     error = play(player, [Step("open", {"shared": False}), Step("scan", {"by_key": False, "nolock": False})]).error
     assert player.machine.client.on.semantics == semantics
-    assert isinstance(error, Violation) == (semantics == REPAIRED_3)
+    assert isinstance(error, Violation) == (semantics == REPAIRED)

@@ -12,7 +12,7 @@ from hammer2_oracle.testing import configurations
 from hammer2_proofs.original.decision import naive
 from hammer2_proofs.original.decision.property_proofs import Search
 from hammer2_spec.original.decision.master_count import INTERSECTION
-from hammer2_spec.original.semantics import REPAIRED_2, all_but
+from hammer2_spec.original.semantics import REPAIRED, all_but
 
 
 @pytest.mark.parametrize(
@@ -40,4 +40,4 @@ def test_without_the_repair_z3_finds_two_masters_with_disjoint_quorums(index):
 @pytest.mark.slow
 @given(configurations())
 def test_specification_implementation_and_naive_reference_agree(configuration):
-    assert decide(configuration, REPAIRED_2) == naive.decide(*configuration, REPAIRED_2)
+    assert decide(configuration, REPAIRED) == naive.decide(*configuration, REPAIRED)

@@ -9,7 +9,7 @@ from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.original.decision import matrix, symmetry
 from hammer2_proofs.original.decision.property_proofs import PropertyStatus, proved
 from hammer2_spec.original.decision.properties import PROPERTIES
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2
+from hammer2_spec.original.semantics import REPAIRED
 
 pytestmark = pytest.mark.slow
 [ADDED] = (prop for prop in PROPERTIES if prop.name == "an_added_slave_takes_nothing_away")
@@ -52,7 +52,7 @@ def test_code_that_depends_on_the_position_is_not_symmetric(function, before, af
 
 
 def is_symmetry_refuted():
-    return any(discharge(obligation).status is Status.REFUTED for obligation in symmetry.obligations(REPAIRED_2))
+    return any(discharge(obligation).status is Status.REFUTED for obligation in symmetry.obligations(REPAIRED))
 
 
 def test_a_loop_sees_the_variables_that_are_set_before_it():

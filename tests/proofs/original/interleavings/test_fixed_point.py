@@ -16,7 +16,7 @@ from hammer2_proofs.original.interleavings.fixed_point import (
     explore,
 )
 from hammer2_proofs.original.interleavings.model.values import ChainValue, ClusterValue, World
-from hammer2_spec.original.semantics import REPAIRED_2, repairs_of
+from hammer2_spec.original.semantics import REPAIRED, repairs_of
 from tests.support.bug_kit import A_MASTER_AHEAD_IS_BELIEVED, HALF_IS_A_QUORUM, with_each_of_its_bugs
 from tests.support.paths import ROOT
 
@@ -101,11 +101,9 @@ def test_arithmetic_on_tids_shows_in_the_comparison_without_renumbering():
 
 
 def test_every_repair_has_a_stored_result_and_the_manual_counts_them():
-    assert tuple(repairs.stored()) == repairs_of(REPAIRED_2)
+    assert tuple(repairs.stored()) == repairs_of(REPAIRED)
     detected = sum(detection is not None for detection in repairs.stored().values())
-    assert (
-        f"{detected} of the {len(repairs_of(REPAIRED_2))}" in (ROOT / "docs/explanation/interleavings.md").read_text()
-    )
+    assert f"{detected} of the {len(repairs_of(REPAIRED))}" in (ROOT / "docs/explanation/interleavings.md").read_text()
 
 
 @pytest.mark.slow

@@ -23,7 +23,7 @@ from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, World, cases, search
 from hammer2_proofs.original.operations.sequences import FIRST, SCAN_IS_SERVED, SECOND, Bounds
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, all_but
+from hammer2_spec.original.semantics import REPAIRED, all_but
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, KEY_MAX, BrefType, ClusterFlag, Error, Lookup
 
 THREE, SLAVE, SOFT, TWO_SOFT, _, SUPER_ROOT, NO_PFS = sequences.WORLDS
@@ -48,28 +48,28 @@ def first_failure(semantics, step, world, most_bad):
 )
 def test_each_repair_is_needed_within_the_bounds_of_the_standard_step(repair, step, world, faults, rule):
     assert any(step in each.steps and world in each.worlds and faults <= each.most_bad for each in sequences.QUICK)
-    assert first_failure(REPAIRED_2, step, world, faults).rule == rule
+    assert first_failure(REPAIRED, step, world, faults).rule == rule
     assert first_failure(all_but(repair), step, world, faults).rule == rule
-    assert first_failure(REPAIRED_3, step, world, faults) is None
+    assert first_failure(REPAIRED, step, world, faults) is None
 
 
 @pytest.mark.slow
 def test_a_refused_write_leaves_an_unfilled_block_that_only_the_marks_keep_from_a_reader():
-    assert f"byte {UNFILLED}" in first_failure(REPAIRED_2, "edit", SLAVE, 2).message
-    assert first_failure(REPAIRED_3, "edit", SLAVE, 2) is None
+    assert f"byte {UNFILLED}" in first_failure(REPAIRED, "edit", SLAVE, 2).message
+    assert first_failure(REPAIRED, "edit", SLAVE, 2) is None
 
 
 @pytest.mark.slow
 def test_a_failed_soft_master_must_be_reported_although_the_members_that_leave_with_it_need_not_be():
     world = "a soft master and a master"
     deletions = cases({"delete": PROGRAMS["delete"]}, {world: WORLDS[world]})
-    assert not list(search(deletions, REPAIRED_3, 1, Coverage()))
+    assert not list(search(deletions, REPAIRED, 1, Coverage()))
     leave_with_the_others = "[i for i in failed if not cluster.array[i].owes and i not in soft_masters(cluster)]"
     with injected(
         Edit(f"{MEMBERSHIP}:settle_write", "[i for i in failed if not cluster.array[i].owes]", leave_with_the_others),
         Edit(f"{MEMBERSHIP}:release", "is_known or chain.error", "is_known"),
     ):
-        failure = next(search(deletions, REPAIRED_3, 1, Coverage()))
+        failure = next(search(deletions, REPAIRED, 1, Coverage()))
     assert failure.rule == "A member that leaves a cluster is reported for resynchronization"
 
 
@@ -102,8 +102,8 @@ def test_a_snapshot_may_fail_at_a_super_root_that_an_earlier_undo_has_left_unrea
 def test_a_damaged_super_root_excuses_only_its_own_node():
     def snapshot():
         world = WORLDS["three masters"]
-        client = Client(world.specs, world.nmasters, REPAIRED_3, Script())
-        client.on = LoggingRunner(client.model, REPAIRED_3, client.model.notes)  # a costly contract would fail first
+        client = Client(world.specs, world.nmasters, REPAIRED, Script())
+        client.on = LoggingRunner(client.model, REPAIRED, client.model.notes)  # a costly contract would fail first
         client.model.nodes[2].super_root.flags |= CHAIN_DAMAGED
         top = client.top()
         return client.lock(top) and client.snapshot(top)
@@ -127,14 +127,14 @@ def test_a_snapshot_copies_no_super_root_that_a_failed_write_has_left_unfilled()
 @pytest.mark.parametrize("world", [SUPER_ROOT, NO_PFS])
 @pytest.mark.parametrize("step", ["edit", "edit the root", "resize"])
 def test_only_the_flag_keeps_the_unfilled_block_of_a_single_device_from_a_read(step, world):
-    assert first_failure(REPAIRED_3, step, world, 2) is None
+    assert first_failure(REPAIRED, step, world, 2) is None
     with injected(Edit("hammer2_cluster.original.marks:note_damage", "CHAIN_DAMAGED", "0")):
-        assert f"has the byte {UNFILLED}" in str(first_failure(REPAIRED_3, step, world, 2))
+        assert f"has the byte {UNFILLED}" in str(first_failure(REPAIRED, step, world, 2))
 
 
 def test_the_machine_has_the_rule(monkeypatch):
     assert edit_after_a_read_error_and_look_again() == 1
-    monkeypatch.setattr("hammer2_proofs.original.operations.machine.REPAIRED_3", REPAIRED_2)
+    monkeypatch.setattr("hammer2_proofs.original.operations.machine.REPAIRED", REPAIRED)
     with pytest.raises(Violation, match=READS_THE_LAST_WRITE):
         edit_after_a_read_error_and_look_again()
 
@@ -149,14 +149,14 @@ def test_the_rule_calls_neither_the_implementation_nor_the_specification():
     sys.setprofile(note)
     try:
         for case in Bounds(1, 0, worlds=(SLAVE,)).cases():
-            case.run(REPAIRED_3)
+            case.run(REPAIRED)
     finally:
         sys.setprofile(None)
     assert {name for name in called if name.startswith("hammer2")} == {"hammer2_proofs"}
 
 
 def opened(world):
-    client = Caller(world.specs, world.nmasters, REPAIRED_3, Script())
+    client = Caller(world.specs, world.nmasters, REPAIRED, Script())
     return client, client.open(client.top())
 
 
@@ -179,9 +179,9 @@ def test_a_refused_write_may_be_read_but_then_the_older_value_may_not():
 @pytest.mark.parametrize("step", ["edit", "edit two", "edit the root"])
 @pytest.mark.parametrize("world", sequences.WORLDS)
 def test_the_rule_fails_if_every_edit_is_lost(world, step, monkeypatch):
-    assert first_failure(REPAIRED_3, step, world, 0) is None
+    assert first_failure(REPAIRED, step, world, 0) is None
     monkeypatch.setattr(data, "wdata", lambda cluster: SimpleNamespace(data=bytearray(cluster.focus.data)))
-    failure = first_failure(REPAIRED_3, step, world, 0)
+    failure = first_failure(REPAIRED, step, world, 0)
     assert failure.rule == READS_THE_LAST_WRITE
     assert f"has the byte {ON_DISK}" in failure.message
 
@@ -189,7 +189,7 @@ def test_the_rule_fails_if_every_edit_is_lost(world, step, monkeypatch):
 @pytest.mark.parametrize("asked", [0, sequences.FREE])
 def test_the_rule_takes_the_range_of_a_search_from_the_caller(asked):
     client, directory = opened(sequences.WORLDS[THREE])
-    client.on = Waiving(client.model, REPAIRED_3, list(Kind))
+    client.on = Waiving(client.model, REPAIRED, list(Kind))
     lookup = client.model.lookup
     client.model.lookup = lambda parent, key_next, _first, _last, flags: lookup(parent, key_next, FIRST, FIRST, flags)
     with pytest.raises(Violation, match=f"gives key {FIRST}"):
@@ -219,7 +219,7 @@ def test_an_operation_may_not_shrink_the_quorum():
         "hammer2_cluster.original.locking:resolve", "cluster.lost_focus = None", "cluster.pmp.pfs_nmasters = 1"
     )
     with injected(shrink):
-        _, _, violation = Case("", PROGRAMS["scan"], "", WORLDS["two masters"]).run(REPAIRED_2)
+        _, _, violation = Case("", PROGRAMS["scan"], "", WORLDS["two masters"]).run(REPAIRED)
     assert "number of masters" in violation.rule
 
 
@@ -234,7 +234,7 @@ def test_an_operation_may_not_shrink_the_quorum():
 )
 def test_each_rule_of_the_marks_can_fail(wrong, step, world, rule):
     with injected(Edit("hammer2_cluster.original.votes:to_mark", "nodes - took if took else touched", wrong)):
-        assert first_failure(REPAIRED_3, step, world, 1).rule == rule
+        assert first_failure(REPAIRED, step, world, 1).rule == rule
 
 
 def test_a_write_clears_ssynced_in_its_own_cluster_and_the_next_search_in_the_parent():
@@ -296,7 +296,7 @@ class Fixed:
 
 @pytest.mark.parametrize(("failing", "is_accepted", "at_the_return"), [({2}, True, set()), ({0, 1}, False, {0, 1})])
 def test_a_late_member_is_marked_only_when_it_fails(failing, is_accepted, at_the_return):
-    run = LateRun(WORLDS[THREE], REPAIRED_3, Fixed(Slow((2,)), {(node, "modify"): ["write error"] for node in failing}))
+    run = LateRun(WORLDS[THREE], REPAIRED, Fixed(Slow((2,)), {(node, "modify"): ["write error"] for node in failing}))
     root = run.top()
     run.lock(root)
     assert (run.modify(root), run.model.pfs.behind, run.awaited) == (is_accepted, at_the_return, set())
@@ -308,7 +308,7 @@ def test_a_late_member_is_marked_only_when_it_fails(failing, is_accepted, at_the
 def test_a_scan_passes_two_bad_blocks_whichever_node_is_late(slow):
     bad = "one that cannot be read"
     faults = {(0, "block on the way"): [bad], (1, "block on the way"): [None, bad]}
-    run = LateRun(WORLDS[THREE], REPAIRED_3, Fixed(slow, faults))
+    run = LateRun(WORLDS[THREE], REPAIRED, Fixed(slow, faults))
     directory = run.open(run.top())
     found, key_next = run.lookup(directory, 0, KEY_MAX)
     found, _ = run.next(directory, found, KEY_MAX, key_next)
@@ -318,7 +318,7 @@ def test_a_scan_passes_two_bad_blocks_whichever_node_is_late(slow):
 
 
 def test_a_failed_soft_write_does_not_wait_for_a_stalled_master():
-    run = LateRun(sequences.WORLDS[SOFT], REPAIRED_3, Fixed(Slow((0,)), {(1, "create"): ["no space"]}))
+    run = LateRun(sequences.WORLDS[SOFT], REPAIRED, Fixed(Slow((0,)), {(1, "create"): ["no space"]}))
     directory = run.open(run.top())
     assert (run.create(directory, 8), run.awaited) == (None, set())
     run.end_episode()
@@ -327,7 +327,7 @@ def test_a_failed_soft_write_does_not_wait_for_a_stalled_master():
 
 def test_the_rule_holds_for_soft_clients_until_their_last_soft_master_disconnects():
     schedule = Fixed(Slow(()), {})
-    run = LateRun(sequences.WORLDS[TWO_SOFT], REPAIRED_3, schedule)
+    run = LateRun(sequences.WORLDS[TWO_SOFT], REPAIRED, schedule)
     schedule.lost_node = lambda *_: None if run.lost else 1
     directory = run.open(run.top())
     run.model.nodes[2].elements()[0].parent = None
@@ -368,7 +368,7 @@ THREE_STEPS = [*sequences.programs(3).items()]
 def random_late_run(seed, worlds=LATE_WORLDS):
     rng = random.Random(seed)
     name, program = rng.choice(THREE_STEPS)
-    run = LateRun(rng.choice(worlds), REPAIRED_3, RandomSchedule(rng))
+    run = LateRun(rng.choice(worlds), REPAIRED, RandomSchedule(rng))
     try:
         run.run_program(program)
     except Exception as error:
@@ -426,14 +426,14 @@ def two_threads(position, client):
 def test_the_rules_hold_if_another_thread_writes_during_a_write(position):
     [case] = Bounds(1, 2, ("edit",), (THREE,)).cases()
     case = replace(case, program=partial(two_threads, position))
-    assert next(search([case], REPAIRED_3, 2, Coverage()), None) is None
-    assert next(search([case], REPAIRED_2, 2, Coverage())).rule == READS_THE_LAST_WRITE
+    assert next(search([case], REPAIRED, 2, Coverage()), None) is None
+    assert next(search([case], REPAIRED, 2, Coverage())).rule == READS_THE_LAST_WRITE
 
 
 def test_only_a_damaged_parent_excuses_super_roots_without_an_agreed_one():
     def error_of_the_parent(flags):
         world = WORLDS["two super-roots"]
-        client = Client(world.specs, world.nmasters, REPAIRED_3, Script())
+        client = Client(world.specs, world.nmasters, REPAIRED, Script())
         top = client.top()
         assert client.lock(top)
         client.model.nodes[top.focus.hmp].super_root.flags |= flags
@@ -471,8 +471,8 @@ def test_no_other_change_by_another_client_excuses_a_missing_parent(change):
 
 def test_a_caller_can_flag_an_element_and_cannot_clear_the_flag():
     client, directory = opened(sequences.WORLDS[SUPER_ROOT])
-    accessors.set_chainflags(directory, CHAIN_DAMAGED, REPAIRED_3)
-    accessors.clr_chainflags(directory, CHAIN_DAMAGED, REPAIRED_3)
+    accessors.set_chainflags(directory, CHAIN_DAMAGED, REPAIRED)
+    accessors.clr_chainflags(directory, CHAIN_DAMAGED, REPAIRED)
     assert not client.lock(client.top())
 
 

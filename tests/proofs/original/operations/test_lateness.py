@@ -18,7 +18,7 @@ from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Fa
 from hammer2_proofs.original.operations.lateness.sequential import SequentialRun
 from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_spec.original.semantics import REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 
 BUGS = read_bugs(Path(__file__).with_name("late_bugs.toml"))
 
@@ -120,7 +120,7 @@ class CancelsTheSecondSnapshot:
 @pytest.mark.parametrize(("loses_a_node", "blamed"), [(False, "0, 1, 2"), (True, "1, 2")])
 def test_a_cancelled_snapshot_is_found_beside_an_earlier_one_and_beside_a_lost_node(loses_a_node, blamed):
     def cancel():
-        LateRun(WORLDS["three masters"], REPAIRED_3, CancelsTheSecondSnapshot(loses_a_node)).run_program(two_snapshots)
+        LateRun(WORLDS["three masters"], REPAIRED, CancelsTheSecondSnapshot(loses_a_node)).run_program(two_snapshots)
 
     cancel()
     keeps_it = Edit("hammer2_cluster.original.snapshot:snapshot_on_every_node", "error or i in write.failed", "False")
@@ -141,7 +141,7 @@ def test_the_printed_command_finds_the_violation_again():
 def test_a_load_before_the_first_vote_does_not_end_the_search_of_its_program():
     """The first vote drops both slaves, and the second load comes after it."""
     size = Size("four masters, and slaves behind and ahead", calls=1, whole_clusters=True)
-    records = SequentialRun(PROGRAMS["load"], size.world, REPAIRED_3).records
+    records = SequentialRun(PROGRAMS["load"], size.world, REPAIRED).records
     [first_vote] = [number for number, record in enumerate(records) if record.call.name == "lock"]
     starts = {result.plan.start for result in search(size, {"load": PROGRAMS["load"]})}
     assert {0, first_vote, first_vote + 1} <= starts
@@ -169,7 +169,7 @@ def test_an_unknown_name_is_bad_usage(program, world):
 def test_the_programs_call_every_operation():
     called = set()
     for program in PROGRAMS.values():
-        called |= {record.call.name for record in SequentialRun(program, WORLDS["a master"], REPAIRED_3).records}
+        called |= {record.call.name for record in SequentialRun(program, WORLDS["a master"], REPAIRED).records}
     assert set(OPERATIONS) - called == {"wdata"}  # the call ``edit`` makes it
 
 

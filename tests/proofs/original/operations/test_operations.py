@@ -31,7 +31,7 @@ from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, cases, search
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED, REPAIRED_2, REPAIRED_3, RESOLVE_REPAIRS, SEED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
 
 ONLY_A_RESULT = {"reported_delete"}
@@ -43,7 +43,7 @@ OPERATION_REPAIRS = [name for name in Semantics._fields if name not in RESOLVE_R
 def test_repaired_operations_obey_all_rules_under_faults() -> None:
     """Run every seventh case. `make verify` runs all, with more faults."""
     coverage = Coverage()
-    assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED_3, 1, coverage)]
+    assert not [str(broken) for broken in search(cases(PROGRAMS, WORLDS)[::7], REPAIRED, 1, coverage)]
     assert coverage.runs > 2000
 
 
@@ -55,7 +55,7 @@ def test_the_standard_step_finds_a_bug_that_repaired_3_hides(
     monkeypatch.setattr(run_all, "PROGRAMS", {"edit": PROGRAMS["edit"]})
     monkeypatch.setattr(run_all.sequences, "QUICK", ())
     with injected(Edit("hammer2_cluster.original.data:members_to_load", "chain.flags & ChainFlag.MODIFIED", "False")):
-        assert not [*search(cases(run_all.PROGRAMS, WORLDS), REPAIRED_3, 0, Coverage())]
+        assert not [*search(cases(run_all.PROGRAMS, WORLDS), REPAIRED, 0, Coverage())]
         assert run_all.main(1, 16, quick=True) == 1
     assert "the data comes from a trusted member with the last write" in capsys.readouterr().out
 
@@ -64,11 +64,11 @@ def test_the_standard_step_finds_a_bug_that_repaired_3_hides(
 def test_the_focus_follows_a_soft_member_by_the_tid_of_its_inode_and_not_of_its_block_table() -> None:
     """A read error moves the focus to the second member, and another client then adds a block table on one node."""
     case = Case("climb", PROGRAMS["climb"], "two soft masters", WORLDS["two soft masters"])
-    assert not [str(broken) for broken in search([case], REPAIRED_2, 2, Coverage())]
+    assert not [str(broken) for broken in search([case], REPAIRED, 2, Coverage())]
     follow = "follow(on, cparent, focus_slot)"
     only_without_tables = f"if all(above.bref.type != BrefType.INDIRECT for _, above in cparent.members()): {follow}"
     with injected(Edit("hammer2_cluster.original.searches:resolve_parent", follow, only_without_tables)):
-        assert next(search([case], REPAIRED_2, 2, Coverage())).operation == "parent"
+        assert next(search([case], REPAIRED, 2, Coverage())).operation == "parent"
 
 
 @pytest.mark.long
@@ -363,7 +363,7 @@ def after_a_write_that_node_0_has_missed(world="three masters"):
 def test_a_load_from_a_member_that_has_missed_the_last_write_is_reported():
     state = after_a_write_that_node_0_has_missed()
     any_member = Edit("hammer2_cluster.original.votes:sources", "return members & modified", "return members")
-    state.client.on = Waiving(state.client.on.chains, REPAIRED_2, [Kind.POSTCONDITION])
+    state.client.on = Waiving(state.client.on.chains, REPAIRED, [Kind.POSTCONDITION])
     with injected(any_member), pytest.raises(Violation, match="returns the last accepted write"):
         state.client.load(state.child)
 

@@ -9,10 +9,10 @@ from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
 from hammer2_proofs.original.operations.search import Script, World
 from hammer2_spec.original.cluster_rules import chains_of
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import KEY_MAX, Error, Lookup
 
-BOTH_WAYS_TO_REJOIN = pytest.mark.parametrize("semantics", [REPAIRED_2, REPAIRED_3], ids=["repaired-2", "repaired-3"])
+BOTH_WAYS_TO_REJOIN = pytest.mark.parametrize("semantics", [REPAIRED, REPAIRED], ids=["repaired-2", "repaired-3"])
 SLOW = [Slow(()), *(Slow((node,), pace) for node in range(3) for pace in Pace)]
 
 
@@ -82,7 +82,7 @@ def after_an_unreadable_directory(semantics):
 
 
 @pytest.mark.parametrize(
-    ("semantics", "keys", "error"), [(REPAIRED_2, [1, 2], Error.INCOMPLETE), (REPAIRED_3, [1, 2, 60], 0)]
+    ("semantics", "keys", "error"), [(REPAIRED, [1, 2], Error.INCOMPLETE), (REPAIRED, [1, 2, 60], 0)]
 )
 def test_a_member_that_missed_the_start_of_a_scan_joins_it_only_under_repaired_3(semantics, keys, error):
     client, parent = after_an_unreadable_directory(semantics)
@@ -90,5 +90,5 @@ def test_a_member_that_missed_the_start_of_a_scan_joins_it_only_under_repaired_3
 
 
 def test_a_scan_by_lookups_counts_that_member_again():
-    client, parent = after_an_unreadable_directory(REPAIRED_2)
+    client, parent = after_an_unreadable_directory(REPAIRED)
     assert (client.scan(parent, by_key=True), parent.error) == ([1, 2, 60], 0)

@@ -15,7 +15,7 @@ from hammer2_proofs.original.votes import mark_model
 from hammer2_proofs.original.votes.__main__ import prove_group
 from hammer2_proofs.original.votes.mark_proofs import FAMILY, obligations
 from hammer2_proofs.support.pieces import NotPassed
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.original.votes.marks import PROPERTIES, Event, Kind, State
 from hammer2_spec.vocabulary import PfsType
 
@@ -47,16 +47,16 @@ def test_the_step_says_how_to_reproduce_a_refutation():
 
 @pytest.mark.parametrize("name", [FAMILY, "operation-votes: lemma: repaired_3"])
 def test_only_repaired_3_has_the_obligations(name):
-    assert proving.obligations([name], REPAIRED_3, lift=False)
+    assert proving.obligations([name], REPAIRED, lift=False)
     with pytest.raises(ValueError, match="--semantics repaired-3"):
-        proving.obligations([name], REPAIRED_2, lift=False)
+        proving.obligations([name], REPAIRED, lift=False)
 
 
 class Postponing(Sequential):
     """A runner that only keeps the steps that it is given."""
 
     def __init__(self):
-        super().__init__(None, REPAIRED_3)
+        super().__init__(None, REPAIRED)
         self.queued = {}
 
     def ask(self, cluster, step, *, slots, **_):

@@ -15,7 +15,7 @@ from hammer2_proofs.original.votes import obligations as module
 from hammer2_proofs.original.votes.__main__ import prove_group
 from hammer2_proofs.original.votes.obligations import counterexample, obligations, of_size
 from hammer2_proofs.support.pieces import NotPassed
-from hammer2_spec.original.semantics import REPAIRED_2, SEED, VERSION_3_REPAIRS
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, SEED
 from hammer2_spec.original.votes.properties import PROPERTIES
 from tests.support.marks import first_in_ci
 
@@ -115,7 +115,7 @@ def test_a_counterexample_of_a_wrong_outline_is_not_reported_as_one_of_the_opera
 
 
 def test_the_properties_are_not_offered_for_the_original():
-    assert len(proving.obligations(["operation-votes: parent: two_clients"], REPAIRED_2, lift=False)) == 1
+    assert len(proving.obligations(["operation-votes: parent: two_clients"], REPAIRED, lift=False)) == 1
     with pytest.raises(ValueError, match="operation-votes needs --semantics repaired-2"):
         proving.obligations(["operation-votes: parent: two_clients"], SEED, lift=False)
 
@@ -130,7 +130,7 @@ def test_a_failing_lemma_names_a_property_that_rests_on_it(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("switch", VERSION_3_REPAIRS)
+@pytest.mark.parametrize("switch", ACROSS_CALLS)
 def test_a_decision_that_depends_on_a_new_switch_is_refuted(switch):
     with injected(Edit(f"{VOTES}:trusted", "slot.error == 0", f"(slot.error == 0 or semantics.{switch})")):
         assert discharge(named("lemma: repaired_3_decides_as_repaired_2_does, 1 member")).status is Status.REFUTED

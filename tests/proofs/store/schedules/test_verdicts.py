@@ -19,7 +19,7 @@ from hammer2_proofs.store.schedules.scenarios import DEEP
 from hammer2_proofs.store.schedules.search import Found
 from hammer2_proofs.store.schedules.soundness import Comparison
 from hammer2_proofs.store.schedules.world import Scenario
-from hammer2_spec.original.semantics import REPAIRED_2, repairs_of
+from hammer2_spec.original.semantics import REPAIRED, repairs_of
 from hammer2_spec.replication.protocol.state import MECHANISMS
 from tests.support.optional_packages import needs_packages
 
@@ -148,7 +148,7 @@ def test_undecided_ablation_exits_with_1(monkeypatch: pytest.MonkeyPatch) -> Non
     assert ablation_status(monkeypatch, lambda _: "found") == 0
     assert ablation_status(monkeypatch, lambda repair: "idle" if repair == MECHANISMS[0] else "found") == 0
     assert ablation_status(monkeypatch, lambda _: "idle") == 1, "something must be found"
-    for undecided in (MECHANISMS[0], repairs_of(REPAIRED_2)[-1]):
+    for undecided in (MECHANISMS[0], repairs_of(REPAIRED)[-1]):
         assert ablation_status(monkeypatch, defaultdict(lambda: "found", {undecided: "undecided"}).__getitem__) == 1
 
 

@@ -8,7 +8,7 @@ function's postconditions judge it. ``clauses`` lists those, and ``endings`` des
 
 from typing import Final
 
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
 
-WITH_CONTRACTS: Final = (REPAIRED_2, REPAIRED_3)
+WITH_CONTRACTS: Final = (REPAIRED, all_but(*ACROSS_CALLS))
 """Under any other semantics, too many contracts are switched off."""

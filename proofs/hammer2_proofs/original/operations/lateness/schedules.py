@@ -21,7 +21,7 @@ from hammer2_proofs.original.operations.lateness.rewinding import RewindingRun
 from hammer2_proofs.original.operations.lateness.sequential import NO_EXCEPTION, Program, Record
 from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import REPAIRED_2, REPAIRED_3, Semantics
+from hammer2_spec.original.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import PfsType
 
 Choice = TypeVar("Choice")
@@ -74,7 +74,7 @@ class Size(NamedTuple):
     @property
     def semantics(self) -> Semantics:
         """The repairs in force."""
-        return REPAIRED_2 if self.as_in_the_store else REPAIRED_3
+        return REPAIRED if self.as_in_the_store else REPAIRED
 
     def runs(self, program: str) -> bool:
         """Return whether a program belongs to this size."""
