@@ -23,6 +23,7 @@ from hammer2_oracle.findings.sections import findings_needed_by, links
 from hammer2_oracle.operations.counterexamples import MAX_BAD
 from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_spec.original.decision.advice import GROUPS
+from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.transition_system import for_display
 
 ROOT: Final = Path(__file__).parent.parent
@@ -34,7 +35,8 @@ a terminal, and quotes the broken claims. `make pages` writes these pages.
 Upstream has [its own list](../vote-findings.md).
 
 - **F** findings are defects in the code of [the original](../../explanation/trusted-base.md#the-original).
-  F47 to F50 show only across calls, and arise in part from earlier repairs.
+  There are {defects}. F48 and F50 are not among them, because they
+  [correct our own repairs](#corrections-of-our-own-repairs).
 - **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
@@ -55,9 +57,14 @@ The last two columns give the size of the counterexample that `findings --reprod
 
 | finding | defect | claims | steps or slots | CPU-seconds |
 | --- | --- | --- | --- | --- |"""
-ORDER: Final = """
-<a id="the-safe-order"></a><a id="the-order-in-the-model"></a>
+CORRECTIONS: Final = """
+## Corrections of our own repairs
 
+The original does not have these defects, but a port with the repairs in the last column does, until it has these too.
+
+| finding | defect | claims | steps | CPU-seconds | corrects |
+| --- | --- | --- | --- | --- | --- |"""
+ORDER: Final = """
 ## The order in the reference
 
 A repair can break a property on an input where the original was right. In the reference, these steps do not.
@@ -66,8 +73,8 @@ and on the fault-free runs of the operations.
 
 {steps}
 
-The steps of `resolve` cannot be split further. The last step gives `repaired-3`, under which every rule holds, with the
-properties of `resolve` read for the raised number of masters (F44). It is not split, because a run of the operations
+The steps of `resolve` cannot be split further. The last step gives `repaired`, under which every rule holds.
+It is not split, because a run of the operations
 stops at its first violation, which would hide a new one."""
 COMMON: Final = """
 ## The searches
@@ -155,16 +162,22 @@ def common_sections() -> str:
 
 def pages() -> dict[str, str]:
     """Return all pages by file name."""
-    index = [HEAD.format(evidence="\n".join(Evidence().items()))]
+    corrected = {number: finding.corrects for number, finding in FINDINGS.items() if finding.corrects}
+    index = [HEAD.format(evidence="\n".join(Evidence().items()), defects=len(FINDINGS) - len(corrected))]
+    corrections = [CORRECTIONS]
     found = {}
     for number, entry in described().items():
         size = efforts()[number]["size"]
         seconds = efforts()[number]["cpu_seconds"]
-        index.append(f"| {links([number])} | {entry.title} | {', '.join(entry.claims)} | {size} | {seconds:.1f} |")
+        row = f"| {links([number])} | {entry.title} | {', '.join(entry.claims)} | {size} | {seconds:.1f} |"
+        if number in corrected:
+            corrections.append(f"{row} {links(corrected[number])} |")
+        else:
+            index.append(row)
         found[f"{number}.md"] = f"{markdown(entry)}\n[All findings, and their evidence](README.md#evidence)\n"
     numbers = {entry.repair: number for number, entry in entries(original.KIND).items()}
     steps = (f"{i}. {links(sorted(numbers[repair] for repair in group))}" for i, group in enumerate(GROUPS, 1))
-    index += [ORDER.format(steps="\n".join(steps)), common_sections(), TAIL]
+    index += [*corrections, ORDER.format(steps="\n".join(steps)), common_sections(), TAIL]
     return {"README.md": "\n".join(index) + "\n", **found}
 
 

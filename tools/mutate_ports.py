@@ -32,7 +32,7 @@ from hammer2_spec.original.semantics import parse
 
 PORTS: Final = ROOT / "tests" / "ports"
 RESOLVE: Final = hammer2_cluster.original.resolve
-SEMANTICS: Final = ("seed", "repaired-3")
+SEMANTICS: Final = ("seed", "repaired")
 
 
 class FaultyPort(NamedTuple):

@@ -13,7 +13,7 @@ from typing import Any, Final, TypedDict
 import click
 
 from hammer2_oracle.findings import protocol as protocol_report
-from hammer2_oracle.operations.counterexamples import all_other_repairs, cases_for, evidence
+from hammer2_oracle.operations.counterexamples import cases_for, evidence
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search as explore
@@ -23,6 +23,7 @@ from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import (
     RESOLVE_REPAIRS,
+    all_but,
 )
 from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
 
@@ -64,7 +65,7 @@ def _of_the_operations(repair: str) -> Needs:
     coverage = Coverage()
     if example.answers:
         every = [case for case in every if case.program_name == example.program]
-    without = all_other_repairs(repair)
+    without = all_but(repair)
     fail = sorted({violation.rule for violation in search(every, without, len(example.answers), coverage)})
     programs = f"the program {example.program!r}" if example.answers else f"{len(PROGRAMS)} programs"
     worlds = {case.world_name for case in every}

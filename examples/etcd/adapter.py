@@ -178,4 +178,4 @@ if __name__ == "__main__":
     parser.add_argument("--serializable", action="store_true", help="read from one member, without a quorum")
     version = subprocess.check_output(["etcd", "--version"], text=True).split()[2]
     etcd = Etcd(serializable=parser.parse_args().serializable)
-    serve("etcd", version, "repaired-2", begin=etcd.begin, capabilities=["clients", "concurrent", "partition", "pause"])
+    serve("etcd", version, "repaired", begin=etcd.begin, capabilities=["clients", "concurrent", "partition", "pause"])

@@ -1,5 +1,5 @@
 /*
- * All 33 cluster operations with the repairs of repaired-3, translated from the plain Python port.
+ * All 33 cluster operations with all repairs, translated from the plain Python port.
  * A comment such as F13 names the finding that is repaired there.
  *
  * SPDX-License-Identifier: BSD-3-Clause
@@ -1225,5 +1225,5 @@ void hammer2_cluster_load_async(hammer2_cluster_t *cluster, void (*callback)(ham
 #include "hammer2_operations.h"
 
 int main(void) {
-    return h2o_serve("the repaired example in C", "1", "repaired-3");
+    return h2o_serve("the repaired example in C", "1", "repaired");
 }

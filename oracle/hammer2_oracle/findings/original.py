@@ -3,8 +3,7 @@
 This module joins the texts in ``hammer2_spec.original.findings`` with their counterexamples, for the command
 ``findings`` and the manual. Those of ``resolve`` come from the *matrix*, the stored table of properties against
 repairs. Those of the operations are stored traces. Each defect is shown with a set that lacks only its own repair, so
-that no other defect can be the cause. The matrix is computed without the repairs that ``repaired-2`` adds, but the
-examples that are shown from it also fail with them.
+that no other defect can be the cause.
 """
 
 import shlex
@@ -18,15 +17,13 @@ import click
 from hammer2_cluster.core.program import from_here, pasted, python
 from hammer2_oracle.findings.advice import index_of_step, when_to_apply
 from hammer2_oracle.findings.entry import WIDTH, Again, Block, Entry, Kind, Section, Shared, efforts
-from hammer2_oracle.findings.sections import affected_properties, introduction, reproduction
+from hammer2_oracle.findings.sections import affected_properties, introduction, links, reproduction
 from hammer2_oracle.operations.counterexamples import (
     MAX_BAD,
     STORED,
-    all_other_repairs,
     cases_for,
     evidence,
     extent_of,
-    set_with,
 )
 from hammer2_oracle.operations.kind import decode, draw_before
 from hammer2_oracle.terminal.words import counted
@@ -39,10 +36,12 @@ from hammer2_spec.original.decision.configuration import FOREIGN
 from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty
 from hammer2_spec.original.findings import FINDINGS, Finding
 from hammer2_spec.original.semantics import (
+    ACROSS_CALLS,
     REPAIRED,
     RESOLVE_REPAIRS,
     SEED,
     Semantics,
+    all_but,
     describe,
 )
 from hammer2_spec.vocabulary import PfsType
@@ -94,7 +93,7 @@ def current_matrix() -> dict[str, Any]:
 def broken_without(stored: dict[str, Any], finding: Finding) -> list[Shown]:
     """Return the properties that fail if ``repaired`` loses this repair, beginning with the best one to show."""
     properties = {prop.name: prop for prop in PROPERTIES}
-    without = REPAIRED._replace(**{finding.repair: False})
+    without = all_but(finding.repair)
     shown = [
         Shown(
             properties[row["property"]],
@@ -139,7 +138,7 @@ def surprises(example: Example) -> int:
 
 
 def _without(repair: str) -> str:
-    return describe(all_other_repairs(repair))
+    return describe(all_but(repair))
 
 
 def stored_trace(repair: str) -> list[str]:
@@ -177,9 +176,9 @@ def problems_of(repair: str) -> Iterator[str]:
         ]
         if found.trace not in map(decode, STORED.read_bytes().splitlines()):
             yield "the stored trace differs; run make regenerate"
-        if getattr(REPAIRED, repair) and case.run(SEED, example.picks)[2] is None:
+        if repair not in ACROSS_CALLS and case.run(SEED, example.picks)[2] is None:
             yield "the original passes the counterexample"
-        if case.run(set_with(repair), example.picks)[2] is not None:
+        if case.run(REPAIRED, example.picks)[2] is not None:
             yield "the counterexample still fails with the repair"
 
 
@@ -191,12 +190,16 @@ class _Original(Entry):
         self.repair = finding.repair
         self.claims = finding.claims
         self.description = finding.story
+        if finding.corrects:
+            self.heading = "Corrections of our own repairs"
 
     def sections(self) -> Iterator[Section]:
         yield from introduction(self.finding, f"repair `{self.repair}`")
         step = f"[step {index_of_step(self.repair, GROUPS) + 1}](README.md#the-order-in-the-reference)"
         order = Shared(when_to_apply(self.repair, GROUPS), f"Apply it only in {step}.")
-        yield Section("Repair", [self.finding.mended, order])
+        corrections = [number for number, other in FINDINGS.items() if self.number in other.corrects]
+        needed = [f"This repair has a defect of its own, which {links(corrections)} corrects."] if corrections else []
+        yield Section("Repair", [self.finding.mended, *needed, order])
 
     def as_json(self) -> dict[str, Any]:
         return {"decision": self.decision, "finding": _as_json(self.number, self.finding, current_matrix())}
@@ -222,14 +225,10 @@ class _InResolve(_Original):
             for row in stored["rows"]
         }
         items = [f"- `{prop.name}` ({', '.join(prop.claims)}); holds with {enough[prop.name]}" for prop, _, _ in broken]
-        refuted = (
-            "The properties are proved under `repaired`, which lacks the repairs of F44 to F50. If that set also "
-            f"loses this repair, z3 refutes {counted(len(broken), 'property')}:"
-        )
+        refuted = f"Without this repair alone, z3 refutes {counted(len(broken), 'property')}:"
         yield Section("Affected properties", [refuted, *items])
         without = f"Without this repair (`{_without(self.repair)}`), resolve"
-        alone = broken[0]._replace(semantics=all_other_repairs(self.repair))
-        yield Section("Counterexample without this repair", _example(without, alone))
+        yield Section("Counterexample without this repair", _example(without, broken[0]))
         yield reproduction(self.number, f"prove --semantics {_without(self.repair)} {broken[0].prop.name}")
 
     def drawing(self) -> list[str]:
@@ -287,7 +286,7 @@ class _LostQuorum(_InAnOperation):
             self.drawing(),
             (
                 "The program prints 0, which means success, although only one master was modified. With "
-                "`repaired-2,-rechecked_write` it also prints 0, and no master is modified. With `repaired-2` it "
+                "`repaired,-rechecked_write` it also prints 0, and no master is modified. With `repaired` it "
                 "prints 3, which is the error INCOMPLETE."
             ),
             (
@@ -315,7 +314,7 @@ class _MissedWrite(_InAnOperation):
 
     def _first_failure(self, step: str) -> list[str]:
         every = sequences.Bounds(1, MAX_BAD, (step,), ("a slave and a master",)).cases()
-        found = next(search(every, all_other_repairs(self.repair), MAX_BAD, Coverage()))
+        found = next(search(every, all_but(self.repair), MAX_BAD, Coverage()))
         return [part for line in str(found).splitlines() for part in textwrap.wrap(line, WIDTH, subsequent_indent="  ")]
 
 
@@ -356,7 +355,8 @@ def _entry(number: str, finding: Finding) -> Entry:
 
 
 def _entries() -> list[Entry]:
-    return [_entry(number, finding) for number, finding in FINDINGS.items()]
+    defects_first = sorted(FINDINGS.items(), key=lambda item: bool(item[1].corrects))
+    return [_entry(number, finding) for number, finding in defects_first]
 
 
 def _matrix(_decision: str) -> Iterator[str]:

@@ -23,6 +23,8 @@ def introduction(finding: Finding | LiteralFinding, fixed_by: str = "") -> Itera
     place += f"; fixed by the {fixed_by}." if fixed_by else "."
     broken = Shared("", f"It breaks [the claims](../claims.md) {', '.join(finding.claims)}.")
     yield Section("Claims", [Shared(claim) for claim in claims])
+    if isinstance(finding, Finding) and finding.corrects:
+        place += f" The original does not have this defect. It comes from our repairs of {links(finding.corrects)}."
     yield Section("Defect", [finding.story, broken, place])
     yield Evidence().section()
 

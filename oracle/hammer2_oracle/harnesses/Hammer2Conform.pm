@@ -43,7 +43,7 @@ my %FIELDS = (put => ['name', 'content', 'client'], remove => ['name', 'client']
     reconnect => ['node'], replace => ['node'], fail => ['node', 'at'], crash => ['node', 'at'], resync => [], status => []);
 
 # Answer requests until the oracle sends stop, and return the exit status. $semantics names the port's repairs:
-# 'original' (none), 'repaired-3' (recommended), '+name,..' or 'repaired-3,-name,..'.
+# 'original' (none), 'repaired' (recommended), '+name,..' or '-name,..'.
 # Either $resolve or $begin may be undef.
 sub serve {
     my ($name, $version, $semantics, $resolve, $begin, $capabilities) = @_;

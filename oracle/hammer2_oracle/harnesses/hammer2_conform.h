@@ -223,7 +223,7 @@ conform_listen(const struct conform_port *port)
 
 /*
  * Serve a resolve callback. The name and version appear in reports. semantics names the port's repairs:
- * "original" (none), "repaired-3" (recommended), "+name,.." or "repaired-3,-name,..".
+ * "original" (none), "repaired" (recommended), "+name,.." or "-name,..".
  */
 static inline int
 conform_serve(const char *name, const char *version, const char *semantics, conform_resolve_t *resolve)

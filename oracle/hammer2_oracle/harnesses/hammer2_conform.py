@@ -163,7 +163,7 @@ def serve(
     Args:
         name: the port's name, for reports.
         version: the port's version, for reports.
-        semantics: its repairs: ``original`` (none), ``repaired-3`` (all), ``+name,..`` or ``repaired-3,-name,..``.
+        semantics: its repairs: ``original`` (none), ``repaired`` (all), ``+name,..`` or ``-name,..``.
         resolve: performs one call of resolve.
         begin: creates a cluster from a list of ``master`` and ``slave``, and pfs_nmasters.
         capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition`` and ``pause``.

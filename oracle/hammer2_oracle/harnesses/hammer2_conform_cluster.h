@@ -8,7 +8,7 @@
  *	int
  *	main(void)
  *	{
- *		return conform_serve_cluster("my port", "0.1", "repaired-3", NULL, &cluster);
+ *		return conform_serve_cluster("my port", "0.1", "repaired", NULL, &cluster);
  *	}
  *
  * It includes hammer2_conform.h, which shows how to build it. Pass a resolve callback instead of NULL to test that too.

@@ -19,7 +19,7 @@
  *     h2o_world.h        the chains, clusters and inodes of a test case
  *     h2o_wire.h         the messages
  *
- * The recommended repairs, "repaired-3", keep marks in the PFS. With your own structures, define H2O_BEHIND as the
+ * The repaired operations keep marks in the PFS. With your own structures, define H2O_BEHIND as the
  * sample does. A port without marks needs neither the macro nor the member.
  *
  * A repaired port should define two macros before it includes any of these files. Without them, a pass says less.
@@ -177,7 +177,7 @@ static inline void h2o_answer(const struct h2o_json *request) {
         h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"this port has only the operations of 2015\"}", h2o_run);
 }
 
-/* Answer requests until the stop. semantics names the port's repairs: "original" (none), "repaired-3" or "+name,..". */
+/* Answer requests until the stop. semantics names the port's repairs: "original" (none), "repaired" or "+name,..". */
 static inline int h2o_serve(const char *name, const char *version, const char *semantics) {
     h2o_take_stdout();
     for (;;) {

@@ -63,7 +63,7 @@ typedef unsigned int u_int; /* strict C99 hides it */
 #define HAMMER2_CHAIN_DELETED 0x000010
 #define HAMMER2_CHAIN_INITIAL 0x000020
 #define HAMMER2_CHAIN_PFSBOUNDARY 0x400000
-#define HAMMER2_CHAIN_DAMAGED 0x40000000 /* only in repaired-3 */
+#define HAMMER2_CHAIN_DAMAGED 0x40000000 /* only with the repair marked_nodes */
 
 #define HAMMER2_ERROR_NONE 0
 #define HAMMER2_ERROR_IO 1

@@ -15,7 +15,7 @@ from hammer2_proofs.original.operations import sequences
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, cases, search
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, Semantics
+from hammer2_spec.original.semantics import ACROSS_CALLS, all_but
 
 STORED: Final = kind.STORED
 """One trace for each repair, recorded with all other repairs in force."""
@@ -38,16 +38,6 @@ class Evidence(NamedTuple):
     trace: Trace
 
 
-def all_other_repairs(repair: str) -> Semantics:
-    """Return the semantics in which only this repair is missing."""
-    return set_with(repair)._replace(**{repair: False})
-
-
-def set_with(repair: str) -> Semantics:
-    """Return the set in which a repair is shown. The traces of the older findings are released under repaired-2."""
-    return REPAIRED if repair in ACROSS_CALLS else REPAIRED
-
-
 def cases_for(repair: str) -> list[Case]:
     """Return the cases in which the defect of a repair is sought."""
     if repair in ACROSS_CALLS:
@@ -63,7 +53,7 @@ def extent_of(every: Sequence[Case]) -> str:
 
 def evidence(repair: str) -> Evidence | None:
     """Return the smallest counterexample with all repairs but one, or None if the bounds contain none."""
-    without = all_other_repairs(repair)
+    without = all_but(repair)
     every = cases_for(repair)
     found = next(search(every, without, MAX_BAD, Coverage()), None)
     if found is None:

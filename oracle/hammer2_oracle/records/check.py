@@ -211,7 +211,7 @@ def _semantics_for(kind: RecordKind, decision: Decision | Vote, semantics: Seman
         raise ValueError(f"is a record of {kind.decision}, not of {decision.name}; leave out --decision")
     if kind.decision not in (*VOTES, SYNC.name) or not isinstance(semantics, Semantics):
         return semantics
-    if semantics != SEED and semantics != REPAIRED:
+    if semantics not in (SEED, REPAIRED):
         raise ValueError(f"is a {kind.name}, which has other repairs; select them with --decision {kind.decision}")
     repairs = of_sync if kind.decision == SYNC.name else of_vote
     return cast("Repairs", repairs.UPSTREAM if semantics == SEED else repairs.REPAIRED)

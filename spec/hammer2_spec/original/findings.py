@@ -1,4 +1,4 @@
-"""Defects of the original, measured against its own comments, and the repair for each.
+"""Defects of the original, measured against its own comments, and the repair for each. Two more correct our repairs.
 
 The checkers compute the violated properties and the smallest counterexamples; ``hammer2-cluster findings`` shows them.
 """
@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 
 class Finding(NamedTuple):
-    """One defect of the original."""
+    """One defect of the original, or of our own repairs."""
 
     repair: str
     """The switch of Semantics that fixes it."""
@@ -20,6 +20,8 @@ class Finding(NamedTuple):
     """The description of the defect."""
     mended: str
     """The description of the fix."""
+    corrects: tuple[str, ...] = ()
+    """The findings whose repairs have brought in this defect. It is then no defect of the original."""
 
 
 _NEEDS_THE_DUTIES = "With several threads, callers must also keep the duties in examples/repaired/README.md."
@@ -627,6 +629,7 @@ FINDINGS: dict[str, Finding] = {
             "master that is removed has no vote on any later key."
         ),
         mended="The member stays in the parent. Its error excludes it until a search locks the directory again.",
+        corrects=("F33", "F43"),
     ),
     "F49": Finding(
         repair="rejoined_scans",
@@ -656,5 +659,6 @@ FINDINGS: dict[str, Finding] = {
             "If a write removes a cluster's last soft master, it removes all members, so the caller must look the "
             "cluster up again. A load without a focus reads only the soft masters, if the cluster has any."
         ),
+        corrects=("F21", "F22", "F25", "F26", "F27", "F30"),
     ),
 }

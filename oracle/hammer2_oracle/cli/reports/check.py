@@ -15,7 +15,7 @@ import click
 from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
 from hammer2_oracle.records.check import Repairs, Row, Tally
-from hammer2_oracle.terminal.options import complain, reproduce, semantics_name
+from hammer2_oracle.terminal.options import complain, listed_repairs, reproduce
 from hammer2_oracle.terminal.restrictions import restrictions_json, show_restrictions
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus, worst
@@ -113,7 +113,7 @@ def summary(
     return {
         "command": "check",
         "decision": min(tally.decisions) if len(tally.decisions) == 1 else decision.name,
-        "semantics": semantics_name(semantics),
+        "semantics": listed_repairs(semantics),
         "records": tally.records,
         "agreed": tally.agreed,
         "diverged": tally.diverged,

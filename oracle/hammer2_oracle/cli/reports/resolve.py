@@ -27,7 +27,7 @@ from hammer2_oracle.terminal.spelling import spelled
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
 from hammer2_spec.original.decision.notation import draw, format_flags, format_focus
 from hammer2_spec.original.findings import FINDINGS, Finding
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.original.semantics import RESOLVE_REPAIRS, SEED, Semantics, describe, listed
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
 
 
@@ -100,7 +100,7 @@ def summary(
     return {
         "command": "resolve",
         "decision": decision.name,
-        "semantics": describe(semantics),
+        "semantics": listed(semantics),
         "pfs_nmasters": pfs_nmasters,
         "prior": focus_as_json(prior),
         "flags_before": flags,

@@ -20,7 +20,7 @@ from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Case
 from hammer2_proofs.upstream.vote.exploration import BOUNDS, explore
 from hammer2_spec.original.decision.properties import sentence_of
-from hammer2_spec.upstream.vote.repairs import Repairs, describe
+from hammer2_spec.upstream.vote.repairs import Repairs, listed
 
 
 def _print(lines: Iterable[str], summary: dict[str, Any], as_json: bool) -> None:
@@ -72,7 +72,7 @@ def exploration(
     summary = {
         "command": "prove",
         "decision": decision.name,
-        "semantics": describe(repairs),
+        "semantics": listed(repairs),
         "status": status,
         "states": states,
         "answers": [{"name": name, "answer": "refuted" if name in found else "explored"} for name in wanted],

@@ -7,6 +7,7 @@ port sends each call of the chain layer as a message, and ``Below`` answers it f
 import math
 import re
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Annotated, Any, Final, NamedTuple, TypeAlias, cast
 
 import msgspec
@@ -21,12 +22,13 @@ from hammer2_oracle.conform.operation.case import (
     OperationCase,
     with_undefined_values,
 )
-from hammer2_oracle.conform.operation.hypotheses import like, normalized_reply
+from hammer2_oracle.conform.operation.hypotheses import Transcript, like, normalized_reply, predicts
 from hammer2_oracle.conform.operation.notices import Notices
 from hammer2_oracle.conform.operation.states import changes_in, compare_states, compare_values
 from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, Message, OperationQuestion
+from hammer2_oracle.decision.missing_repairs import missing_repairs
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import in_words
 from hammer2_oracle.operations.picture import flag_names
@@ -57,8 +59,6 @@ class OperationJudgement(NamedTuple):
     """The first field that differs."""
     expected: Any = None
     got: Any = None
-    like: tuple[str, ...] | None = None
-    """The known semantics that would give this reply. None if it agrees or did not finish."""
     has_notices: bool = False
     unchecked: str = ""
     """The part of the operation that the port has not shown."""
@@ -69,6 +69,18 @@ class OperationJudgement(NamedTuple):
     clause: BrokenClause | None = None
     in_the_reference: Sequence[str] | None = None
     """The parts in which the reference's answer differs from that run's, if the run has an answer."""
+    transcript: Transcript | None = None
+    """The port's calls and result, if it has finished and they differ."""
+
+    @property
+    def like(self) -> tuple[str, ...] | None:
+        """The known semantics that would give this reply. None if it agrees or did not finish."""
+        return None if self.transcript is None else like(self.performance, self.transcript)
+
+    def missing(self, semantics: Semantics) -> Iterator[str]:
+        """Yield a line that names the repairs whose absence would explain this reply."""
+        if self.transcript:
+            yield from missing_repairs(semantics, partial(predicts, self.performance, self.transcript))
 
     @property
     def is_real(self) -> bool:
@@ -257,7 +269,7 @@ def judged(
     if performance.asserts:
         return OperationJudgement(performance, reply, CaseResult.UNDEFINED)
     if isinstance(reply, Diverged):
-        matching = _matching_semantics(performance, said, below)
+        transcript = normalized_reply(below.said, said, performance.question.world) if isinstance(said, Done) else None
         return OperationJudgement(
             performance,
             reply,
@@ -265,20 +277,12 @@ def judged(
             reply.field,
             reply.expected,
             reply.got,
-            matching,
             below.notices.has_any,
+            transcript=transcript,
         )
     return OperationJudgement(
         performance, reply, CaseResult.FAILED if isinstance(reply, Failed) else CaseResult.MISBEHAVED
     )
-
-
-def _matching_semantics(
-    performance: OperationCase, said: OperationReply | None, below: Below
-) -> tuple[str, ...] | None:
-    if not isinstance(said, Done):
-        return None
-    return like(performance, normalized_reply(below.said, said, performance.question.world))
 
 
 def compare_reply(performance: OperationCase, done: Done, below: Below) -> None:

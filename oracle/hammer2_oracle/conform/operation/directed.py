@@ -1,4 +1,4 @@
-"""The directed cases, which every run of ``repaired-2`` and ``repaired-3`` has, whatever its seed.
+"""The directed cases, which every run under ``repaired`` has, whatever its seed.
 
 Each operation has an endless list of *candidates*, in rare settings and in random ones. directed.toml has the numbers
 of those that tell a wrong port from a right one, under the clause that decides, and of those that take every path of a

@@ -125,10 +125,15 @@ def predicted_reply(semantics: Semantics, performance: OperationCase) -> Transcr
     return normalized_reply(layer.said, done, performance.question.world) if done else Transcript(layer.said, None)
 
 
+def predicts(performance: OperationCase, said: Transcript, semantics: Semantics) -> bool:
+    """Return whether the reference gives this reply under these repairs."""
+    return _matches(predicted_reply(semantics, performance), said)
+
+
 def like(performance: OperationCase, said: Transcript) -> tuple[str, ...]:
     """Return the known semantics that would give this reply."""
     known = {"the original": SEED, "the repaired operations": REPAIRED}
-    return tuple(name for name, semantics in known.items() if _matches(predicted_reply(semantics, performance), said))
+    return tuple(name for name, semantics in known.items() if predicts(performance, said, semantics))
 
 
 def right_for(semantics: Semantics, performance: OperationCase) -> OperationCase | None:

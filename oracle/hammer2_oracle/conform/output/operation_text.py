@@ -50,8 +50,7 @@ def _difference(judgement: OperationJudgement) -> Iterator[str]:
         expected = value_of(judgement.field, judgement.expected, calls)
         yield f"{judgement.field}: expected {expected}, got {value_of(judgement.field, judgement.got, calls)}"
         if judgement.like:
-            older = " of the first set, `repaired`" if "the repaired operations" in judgement.like else ""
-            yield f"this matches {' and '.join(judgement.like)}{older}"
+            yield f"this matches {' and '.join(judgement.like)}"
         yield from (f"claim: {rule}" for rule in rules_of(judgement))
 
 

@@ -25,7 +25,7 @@ from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.records import input_of, output_of
 from hammer2_spec.upstream.vote.findings import findings_of
-from hammer2_spec.upstream.vote.repairs import describe
+from hammer2_spec.upstream.vote.repairs import describe, listed
 
 
 def results(
@@ -112,7 +112,7 @@ def record(found: Counterexample, report: VoteReport, examination: Examination, 
         standing="misbehaved" if found.got is None else "differs",
         detail=found.title,
         stable=stable,
-        semantics=describe(report.profile.repairs),
+        semantics=listed(report.profile.repairs),
         implementation=[*examination.command],
         introduction=examination.introduction,
         reproduce=reproduce,
@@ -163,7 +163,7 @@ def as_json(examination: Examination, reports: Sequence[VoteReport], kept: Seque
         "parts": {
             report.decision: {
                 "cases": report.cases,
-                "semantics": describe(report.profile.repairs),
+                "semantics": listed(report.profile.repairs),
                 "matches": report.matches,
             }
             for report in reports

@@ -132,8 +132,8 @@ def _has_read_all(read: Collection[ChainView | None], cluster: ClusterView, old:
 def the_data_comes_from_a_trusted_member_with_the_last_write(cluster: ClusterView, OLD: Old) -> Holds:
     """The control block has a source in `chain`, and its slot in `lbase`. The sources are the trusted members.
 
-    If the focus decides alone, they are only the readable members that decide alone and have its tid. Under
-    `repaired-3`, a cluster with soft masters and no focus has only those (F50). If any of these members is MODIFIED,
+    If the focus decides alone, they are only the readable members that decide alone and have its tid.
+    A cluster with soft masters and no focus has only those (F50). If any of these members is MODIFIED,
     only such members count, because a tid changes only at a flush. A load from a cluster without a focus may also take
     the sources that a vote would give, and a load from a cluster with an error may take none.
     """

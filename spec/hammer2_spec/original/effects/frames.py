@@ -316,7 +316,7 @@ def _has_lost_its_soft_masters(call: Observed, cluster: ClusterView) -> bool:
 
 
 def no_other_member_takes_over_from_a_failed_soft_master(call: Observed) -> Holds:
-    """Under `repaired-3`, all members leave a cluster with its last soft master, because they lack its writes (F50)."""
+    """All members leave a cluster with its last soft master, because they lack its writes (F50)."""
     for cluster in call.arguments if call.on.semantics.no_soft_fallback else ():
         if _has_lost_its_soft_masters(call, cluster) and chains_of(cluster):
             return same_slots(call.name_of(cluster), members_of(cluster), (), lambda: ", without a soft master")
@@ -374,7 +374,7 @@ def a_changed_verdict_is_true(call: Observed) -> Holds:
 
 
 def a_refusal_claims_no_failed_member_to_be_in_sync(call: Observed) -> Holds:
-    """Under `repaired-3`, a cluster that loses its access keeps MSYNCED and SSYNCED only if a vote would set them."""
+    """A cluster that loses its access keeps MSYNCED and SSYNCED only if a vote would set them."""
     refused = [cluster for cluster in call.arguments if cluster.error and "verdict flags" in call.clusters[cluster]]
     return not call.on.semantics.marked_nodes or all_hold(
         has_true_synced_flags(call.on, call.name_of(cluster), cluster) for cluster in refused

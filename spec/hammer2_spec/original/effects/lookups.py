@@ -142,7 +142,7 @@ def only_readable_members_are_asked(
 def every_readable_member_is_asked(
     on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
 ) -> Holds:
-    """This includes slaves and, under `repaired-3`, a node that lacks the present element of a scan (F49).
+    """This includes slaves and a node that lacks the present element of a scan (F49).
 
     A search that fails may stop early. A scan need not ask any node if its range is exhausted: the first key behind
     its element is above `key_end`, or the parent has embedded data and is its own element. A scan ignores `key_beg`.
@@ -163,7 +163,7 @@ def every_readable_member_is_asked(
 def a_search_leaves_an_unreadable_block(
     on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
 ) -> Holds:
-    """Under `repaired-3`, a bad block table fails only the searches that it covers (F48).
+    """A bad block table fails only the searches that it covers (F48).
 
     So any other search returns to the directory also for a slot with an error, and then asks that node. Otherwise the
     element would lack a sound node, and the next write would mark it. A search that cannot succeed need not do this.
@@ -279,7 +279,7 @@ def the_element_has_exactly_the_agreeing_members(
 def exactly_the_outvoted_members_leave_the_parent(on: RunnerView, cparent: ClusterView, OLD: Old) -> Holds:
     """They have not given the winning answer, even if that is "nothing". No member leaves a refused parent.
 
-    A member that was not asked stays. So does an unreadable one, which may leave only under `repaired-2` (F48).
+    A member that was not asked stays. So does an unreadable one (F48).
     """
     searches = searches_of(cparent, OLD)
     agreed = [] if cparent.error else agreeing_slots(on, cparent, searches)

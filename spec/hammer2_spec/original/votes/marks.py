@@ -1,4 +1,4 @@
-"""The properties of the marks of ``repaired-3``, across any number of calls. The docstring of each is its statement.
+"""The properties of the marks, across any number of calls. The docstring of each is its statement.
 
 A property relates the state before an event, the event, and the state after it. The nodes are the masters and slaves of
 a PFS, or else its soft members. A set holds slot numbers.

@@ -59,3 +59,9 @@ def describe(repairs: Repairs) -> str:
     if repairs.vote != of_vote.UPSTREAM:
         on.insert(0, "repaired-vote" if repairs.vote == of_vote.REPAIRED else of_vote.describe(repairs.vote))
     return ",".join(on) or "upstream"
+
+
+def listed(repairs: Repairs) -> str:
+    """Return the text for a file, which names each repair."""
+    switches = repairs.vote._asdict() | repairs._asdict()
+    return ",".join(f"+{name}" for name in NAMES if switches[name]) or "upstream"

@@ -56,6 +56,9 @@ def describe(repairs: Repairs) -> str:
     Returns:
         ``upstream``, ``repaired``, or the repairs that are on, as ``+name,...``.
     """
-    if repairs == REPAIRED:
-        return "repaired"
+    return "repaired" if repairs == REPAIRED else listed(repairs)
+
+
+def listed(repairs: Repairs) -> str:
+    """Return the text for a file, which names each repair."""
     return ",".join(f"+{name}" for name, on in repairs._asdict().items() if on) or "upstream"

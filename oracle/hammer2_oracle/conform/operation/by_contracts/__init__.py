@@ -11,4 +11,4 @@ from typing import Final
 from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
 
 WITH_CONTRACTS: Final = (REPAIRED, all_but(*ACROSS_CALLS))
-"""Under any other semantics, too many contracts are switched off."""
+"""The contracts need every repair of a single call. Under any other semantics, too many are switched off."""

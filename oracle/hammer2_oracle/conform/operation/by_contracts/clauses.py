@@ -91,7 +91,7 @@ CONSERVATION: Final = (
 
 
 def clauses_of(operation: str) -> list[Clause]:
-    """Return all clauses of an operation under ``repaired-3``."""
+    """Return all clauses of an operation under ``repaired``."""
     declared = vars(CALLS[operation].operation)["__postconditions__"]
     own = [getattr(contract.condition, "unguarded", contract.condition) for contract in declared]
     later = data.AFTER_THE_READS if operation == "load_async" else ()
