@@ -1,8 +1,7 @@
-"""Frame conditions: the state that an operation must not change or depend on. They hold from repaired-2 on.
+"""Frame conditions: the state that an operation must not change or depend on.
 
 A ``Frame`` is created before a cluster operation runs, and ``violations`` is called with the result. To see whether a
 query depends on members with errors, it is repeated with their slots emptied, and must give the same answer.
-``repaired-2`` is the name of a set of repairs.
 """
 
 from collections.abc import Callable, Iterator, Sequence

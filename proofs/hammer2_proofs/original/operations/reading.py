@@ -526,7 +526,7 @@ class Reader(Judge):
         """Check the accessors on a locked cluster."""
         focus = cluster.focus
         sound = rules.sound_members(self.on.semantics, cluster)
-        chains = [chain for i, chain in cluster.members() if i in sound or not self.checks_version_2]
+        chains = [chain for i, chain in cluster.members() if i in sound or not self.checks_frames]
         perform = self.perform
         demand = self.demand
         demand(focus is not None, "A locked cluster without an error has a focus")
