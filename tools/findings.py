@@ -23,7 +23,6 @@ from hammer2_oracle.findings.sections import findings_needed_by, links
 from hammer2_oracle.operations.counterexamples import MAX_BAD
 from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_spec.original.decision.advice import GROUPS
-from hammer2_spec.transition_system import for_display
 
 ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
@@ -134,7 +133,7 @@ def property_items(meanings: dict[str, str]) -> Iterator[str]:
     for name in dict.fromkeys(name for stored in needs().values() for name in stored["fail"]):
         numbers = findings_needed_by(name)
         if name in meanings or len(numbers) > 1:
-            yield f"- **{for_display(name).removesuffix('.')}** ({links(numbers)}). {meanings.get(name, '')}".rstrip()
+            yield f"- **{name.removesuffix('.')}** ({links(numbers)}). {meanings.get(name, '')}".rstrip()
 
 
 def common_sections() -> str:

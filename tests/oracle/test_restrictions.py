@@ -71,7 +71,7 @@ def test_more_than_half_is_undecided_unless_accepted(count, accepted, named, sta
 
 
 def test_many_calls_of_resolve_do_not_hide_a_skipped_part():
-    campaign = "operations on good days"
+    campaign = "operations without faults"
     report = Report(Introduction(1, "port", "C", "1", ["resolve", "operations"], "seed"), SEED)
     report.tally.campaigns = {"smoke": Counter({CaseResult.AGREES: 9000}), campaign: Counter({CaseResult.SKIPPED: 9})}
     assert report.status is ExitStatus.UNDECIDED

@@ -31,8 +31,8 @@ def find_again(number):
 def test_v_ids_do_not_depend_on_the_order_of_the_stored_rows():
     rows = protocol_findings.load()
     assert protocol.violations(rows[::-1]) == protocol.violations(rows)
-    with pytest.raises(click.ClickException, match="disagree about: a tid has one content"):
-        protocol.violations([row for row in rows if row.get("sentence") != "a tid has one content"])
+    with pytest.raises(click.ClickException, match="disagree about: equal tids have equal content"):
+        protocol.violations([row for row in rows if row.get("sentence") != "equal tids have equal content"])
 
 
 @pytest.mark.slow

@@ -26,7 +26,7 @@ from hammer2_spec.original.literal_findings import LITERAL_FINDINGS, NUMBERED, L
 from hammer2_spec.replication.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
 from hammer2_spec.replication.protocol.model import DESCRIPTIONS
 from hammer2_spec.replication.protocol.tree_model import DESCRIPTIONS as TREE_WHY
-from hammer2_spec.transition_system import Model, for_display, stable_name
+from hammer2_spec.transition_system import Model, name_in_words
 
 COLUMN: Final = 25
 """The width of the column of disabled mechanisms."""
@@ -83,11 +83,11 @@ def _matrix(_decision: str) -> Iterator[str]:
         if row["without"] != ["seed"]:
             *above, names = _names(row)
             yield from (f"  {line}" for line in above)
-            end = f"{row['states']:,} states" if row["standing"] == HOLDS else for_display(row["sentence"])
+            end = f"{row['states']:,} states" if row["standing"] == HOLDS else row["sentence"]
             steps = "" if row["standing"] == HOLDS else f"{len(row['steps'])} steps"
             yield f"  {names:<{COLUMN}} {row['situation']:<26} {row['standing']:<6} {steps:>8}  {end}"
             for way in row.get("also", ()):
-                name = for_display(way["sentence"])
+                name = way["sentence"]
                 yield f"  {'':<{COLUMN}} {'':<26} {'also':<6} {len(way['steps']):>2} steps  {name}"
 
 
@@ -117,7 +117,7 @@ def drawn(row: Row) -> Iterator[str]:
         yield f"From there this cycle can repeat forever{renumbered}:"
         yield from _changed(model, row["cycle"], protocol_findings.recurring(row))
     for way in row.get("also", ()):
-        yield f"Another trace {ends(row)}: {for_display(way['sentence'])}"
+        yield f"Another trace {ends(row)}: {way['sentence']}"
         yield from drawn({**row, "also": [], **way})
 
 
@@ -175,7 +175,7 @@ def invariant_meanings(row: Row) -> Mapping[str, str]:
     functions: list[Callable[..., object]] = [*model.invariants, *(step.holds for step in model.step_invariants)]
     if model.goal:
         functions.append(model.goal)
-    return {stable_name(function): sentence_of(function) for function in functions}
+    return {name_in_words(function): sentence_of(function) for function in functions}
 
 
 def closes(row: Row, mechanism: str) -> bool:
@@ -213,7 +213,7 @@ class _InTheProtocol(Entry):
         yield Section(
             f"Counterexample ({row['situation']})",
             [
-                f"The shortest trace {ends(row)}: {for_display(row['sentence'])}. {meaning}",
+                f"The shortest trace {ends(row)}: {row['sentence']}. {meaning}",
                 [*drawn(row), f"$ {shlex.join(command(row))}"],
             ],
         )

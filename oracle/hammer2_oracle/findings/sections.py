@@ -11,7 +11,6 @@ from hammer2_oracle.findings.entry import Evidence, Section, Shared, efforts, ne
 from hammer2_spec.original.claims import CLAIMS
 from hammer2_spec.original.findings import Finding
 from hammer2_spec.original.literal_findings import LiteralFinding
-from hammer2_spec.transition_system import for_display
 
 
 def introduction(finding: Finding | LiteralFinding, fixed_by: str = "") -> Iterator[Section]:
@@ -45,7 +44,7 @@ def affected_properties(number: str) -> Iterator[Section]:
     names = [name.removesuffix(".") for name in stored["fail"]]
     names.sort(key=lambda name: not efforts()[number]["breaks"].startswith(name))
     lead = f"With only this repair missing, [these properties](README.md#properties) fail ({stored['seen']}):"
-    yield Section("Affected properties", [lead, *(f"- {for_display(name)}" for name in names)], page_only=True)
+    yield Section("Affected properties", [lead, *(f"- {name}" for name in names)], page_only=True)
 
 
 def reproduction(number: str, command: str = "") -> Section:

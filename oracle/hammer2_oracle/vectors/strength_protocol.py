@@ -20,7 +20,7 @@ from hammer2_proofs.replication.protocol.equivalents import MODULES
 from hammer2_proofs.replication.protocol.mutation import mutants_of
 from hammer2_proofs.support.rebinding import Name
 from hammer2_spec.replication.protocol.state import State
-from hammer2_spec.transition_system import stable_name
+from hammer2_spec.transition_system import name_in_words
 
 CPU_SECONDS: Final = 10.0
 """The time limit for one mutant. A mutant that exceeds it is not killed."""
@@ -63,7 +63,7 @@ class _Mutated:
             now = rules.take(now, event.action or "", index) if now else None
             if now is None:
                 break
-            found |= {stable_name(holds) for holds in rules.model.invariants if not holds(rules.setup, now)}
+            found |= {name_in_words(holds) for holds in rules.model.invariants if not holds(rules.setup, now)}
         return found
 
 

@@ -19,7 +19,7 @@ class LiteralFinding(NamedTuple):
 
 
 NUMBERED: dict[tuple[str, str], LiteralFinding] = {
-    ("V01", "every majority of intact media yields what was acknowledged"): LiteralFinding(
+    ("V01", "every intact majority has all acknowledged writes"): LiteralFinding(
         title="An acknowledged write is on no disk",
         lines="79-88",
         claims=("C05", "C97"),
@@ -28,7 +28,7 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
             "on their disks. If they crash, the write is lost although every disk is intact."
         ),
     ),
-    ("V02", "a hard read returns everything acknowledged"): LiteralFinding(
+    ("V02", "hard reads return all acknowledged writes"): LiteralFinding(
         title="A read returns a write, and the next read does not",
         lines="57-77, 1411-1414",
         claims=("C32", "C34"),
@@ -37,7 +37,7 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
             "progress. If that write is aborted, its dirty data is discarded and the next read returns the older data."
         ),
     ),
-    ("V03", "a tid has one content"): LiteralFinding(
+    ("V03", "equal tids have equal content"): LiteralFinding(
         title="Two nodes have the same tid and different data",
         lines="79-88",
         claims=("C01", "C05"),
@@ -46,7 +46,7 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
             "newest tid but lacks data, and comparing tids can no longer detect that."
         ),
     ),
-    ("V04", "a node declared synchronized is"): LiteralFinding(
+    ("V04", "nodes reported in sync are up to date"): LiteralFinding(
         title="A node that lacks a write looks synchronized",
         lines="79-88, 1425-1427",
         claims=("C90", "C97"),
@@ -64,7 +64,7 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
             "it alone has that tid, and reads go to it."
         ),
     ),
-    ("V06", "msynced and ssynced mean what they say"): LiteralFinding(
+    ("V06", "msynced and ssynced are accurate"): LiteralFinding(
         title="MSYNCED is set while a master lacks a write",
         lines="79-88, 532-541",
         claims=("C40",),
@@ -83,7 +83,7 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
             "holds an aborted write shows it to a reader, but the next acknowledged version does not contain it."
         ),
     ),
-    ("V08", "an unmarked root shows one whole version"): LiteralFinding(
+    ("V08", "an unmarked root has one complete version"): LiteralFinding(
         title="A root with the newest tid covers a write that no other node has",
         lines="1411-1413, 1440-1443",
         claims=("C92", "C95"),
@@ -92,7 +92,7 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
             "gets it first and is flushed, the disk has the current tid above a leaf of another version."
         ),
     ),
-    ("V09", "an element that looks certified is"): LiteralFinding(
+    ("V09", "certified subtrees are complete"): LiteralFinding(
         title="The next pass skips data that was never copied",
         lines="1411-1413, 1429-1431",
         claims=("C91", "C92"),
@@ -101,7 +101,7 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
             "first and is interrupted, the next pass does not look below the root."
         ),
     ),
-    ("V10", "a target declared in step is"): LiteralFinding(
+    ("V10", "a writable target is up to date"): LiteralFinding(
         title="A node rejoins with data that no other node has",
         lines="1440-1443",
         claims=("C95", "C97"),
@@ -110,7 +110,7 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
             "node counts as resynchronized, and votes and serves reads with a stale leaf."
         ),
     ),
-    ("V11", "what a pass ends with is on the media"): LiteralFinding(
+    ("V11", "a finished pass is durable"): LiteralFinding(
         title="A pass ends before its snapshot is on disk",
         lines="1440-1443",
         claims=("C95",),
@@ -120,6 +120,6 @@ NUMBERED: dict[tuple[str, str], LiteralFinding] = {
         ),
     ),
 }
-"""Keyed by the finding's id and the ``stable_name`` of the violated invariant."""
+"""Keyed by the finding's id and the ``name_in_words`` of the violated invariant."""
 
 LITERAL_FINDINGS = {invariant: finding for (_, invariant), finding in NUMBERED.items()}

@@ -15,7 +15,7 @@ import click
 
 from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.words import counted
-from hammer2_spec.transition_system import Model, for_display, stable_name
+from hammer2_spec.transition_system import Model, name_in_words
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -84,7 +84,7 @@ def printed(
     if not verbose and counterexamples[1:]:
         console.print(f"--verbose shows all {len(counterexamples)} counterexamples")
     for name in result["never"]:
-        console.print(f"NEVER: {for_display(name)}")
+        console.print(f"NEVER: {name}")
     if result["never"]:
         console.print(WITNESS)
 
@@ -136,7 +136,7 @@ def _counts(console: "Console", found: "Found", result: Mapping[str, Any]) -> No
     witnesses = Table("witness", "reached after", box=None)
     unreached = "never" if found.complete else "not so far"
     for name, steps in result["witnesses"].items():
-        witnesses.add_row(for_display(name), unreached if steps is None else counted(steps, "step"))
+        witnesses.add_row(name, unreached if steps is None else counted(steps, "step"))
     console.print(witnesses)
 
 
@@ -144,15 +144,15 @@ def _verdicts(
     console: "Console", found: "Found", broken: Mapping[str, "Trace"], stuck: "Sequence[Stuck] | None", *, verbose: bool
 ) -> None:
     for invariant in _invariants(found):
-        name = stable_name(invariant)
+        name = name_in_words(invariant)
         if name in broken:
-            console.print(f"BROKEN: {for_display(name)}")
+            console.print(f"BROKEN: {name}")
         elif verbose or not (broken or stuck):
-            console.print(f"{'holds' if found.complete else 'so far'}: {for_display(name)}")
+            console.print(f"{'holds' if found.complete else 'so far'}: {name}")
     for failure in stuck or ():
-        console.print(f"NO PROGRESS: {for_display(failure.what)} ({counted(failure.states, 'state')})")
+        console.print(f"NO PROGRESS: {failure.what} ({counted(failure.states, 'state')})")
     if stuck == [] and found.complete and not broken and found.model.goal is not None:
-        console.print(f"holds: once faults stop, this is reachable: {for_display(stable_name(found.model.goal))}")
+        console.print(f"holds: once faults stop, this is reachable: {name_in_words(found.model.goal)}")
         console.print("holds: there is no deadlock before it")
         if not found.symmetry:
             console.print("holds: no fair cycle avoids it")
@@ -165,9 +165,9 @@ def _invariants(found: "Found") -> list[Callable[..., bool]]:
 def _print_violation(console: "Console", found: "Found", names: Sequence[str], trace: "Trace") -> None:
     from hammer2_proofs.engines.explorer.table import whole
 
-    console.print(f"\nviolated after {counted(len(trace.steps), 'step')}: {for_display('; '.join(names))}")
+    console.print(f"\nviolated after {counted(len(trace.steps), 'step')}: {'; '.join(names)}")
     for invariant in _invariants(found):
-        if stable_name(invariant) in names:
+        if name_in_words(invariant) in names:
             console.print(f"expected: {_description(invariant)}")
     draw(console, found.model, trace, [whole(found.model, trace)])
 
@@ -178,7 +178,7 @@ def _print_stuck(
     from hammer2_proofs.engines.explorer.table import whole
 
     for name in what:
-        console.print(f"\n{for_display(name)}: the trace that leads there")
+        console.print(f"\n{name}: the trace that leads there")
     if found.model.goal is not None:
         console.print(f"expected eventually: {_description(found.model.goal)}")
     draw(console, found.model, trace, () if cycle else [whole(found.model, trace)])
@@ -189,7 +189,7 @@ def _print_stuck(
 
 def _description(invariant: Callable[..., bool]) -> str:
     """Return the first line of an invariant's docstring."""
-    return (invariant.__doc__ or stable_name(invariant)).partition("\n")[0]
+    return (invariant.__doc__ or name_in_words(invariant)).partition("\n")[0]
 
 
 def _list(console: "Console", heads: Sequence[str], lines: Sequence[Sequence[str]]) -> None:

@@ -21,7 +21,6 @@ from hammer2_oracle.findings.entry import LEVELS, Entry, Kind
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.status import ExitStatus
-from hammer2_spec.transition_system import for_display
 
 LEGEND: Final = (
     "A finding is a defect of HAMMER2's clustering. Upstream is DragonFly BSD of July 2020. The evidence is:",
@@ -149,5 +148,5 @@ def report(number: str, decision: Decision | Vote, as_json: bool) -> ExitStatus:
         return _print_json({"decision": entry.decision, "again": first} | ({"others": others} if others else {}))
     for found in entry.searches():
         screen.line(f"{number} is reproduced: {found.size}, after searching {found.seen}", "bold")
-        screen.line(f"violated: {for_display(found.breaks)}")
+        screen.line(f"violated: {found.breaks}")
     return ExitStatus.AGREE

@@ -19,7 +19,7 @@ from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of,
 from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes import properties as of_operations
 from hammer2_spec.replication.protocol.inductive import CONSEQUENCES
-from hammer2_spec.transition_system import stable_name
+from hammer2_spec.transition_system import name_in_words
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 
@@ -131,7 +131,7 @@ def _sentences() -> Iterator[tuple[str, str]]:
 
 
 _OF_THE_ORIGINAL: Final = dict(_sentences())
-_OF_THE_PROTOCOL: Final = {stable_name(holds): sentence_of(holds) for holds in CONSEQUENCES}
+_OF_THE_PROTOCOL: Final = {name_in_words(holds): sentence_of(holds) for holds in CONSEQUENCES}
 _OF_CHECK: Final = {
     **{name: sentence_of(holds) for name, holds in evaluation.PROPERTIES["check"].items()},
     NEVER_RAISES: "No call raises an exception.",

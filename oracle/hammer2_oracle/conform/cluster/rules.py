@@ -9,7 +9,6 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_spec.original.claims import CLAIMS
 from hammer2_spec.replication.protocol import invariants
-from hammer2_spec.transition_system import stable_name
 
 
 class Rule(NamedTuple):
@@ -32,7 +31,7 @@ class Rule(NamedTuple):
 def _from_invariant(predicate: Callable[..., Any], *claims: str) -> Rule:
     """Make a rule from the docstring of an invariant."""
     statement = " ".join((predicate.__doc__ or "").split("\n\n", maxsplit=1)[0].split())
-    return Rule(stable_name(predicate).replace(" ", "_"), statement.partition(" (C")[0].rstrip("."), claims)
+    return Rule(predicate.__name__, statement.partition(" (C")[0].rstrip("."), claims)
 
 
 def _from_claim(claim: str) -> Rule:

@@ -17,7 +17,7 @@ from hammer2_proofs.engines.explorer.pool import Notes, scratch
 from hammer2_proofs.engines.explorer.report import steps_of, violation
 from hammer2_proofs.engines.explorer.search import Found
 from hammer2_proofs.engines.explorer.trace import Trace, follow, trace_to
-from hammer2_spec.transition_system import stable_name
+from hammer2_spec.transition_system import name_in_words
 
 UNFAIR = -1
 FAULT = -2
@@ -79,7 +79,7 @@ def failures(found: Found) -> Iterator[Failure]:
     """Yield each kind of liveness violation."""
     if found.model.goal is None:
         raise ValueError(f"{found.model.name} has no goal")
-    goal = stable_name(found.model.goal)
+    goal = name_in_words(found.model.goal)
     starts, targets, labels, goals = edges(found)
     graph = Graph(starts, targets, goals)
     good = graph.reaching()

@@ -12,7 +12,7 @@ from typing import Any
 from hammer2_proofs.engines.explorer.generate import contribution, mix
 from hammer2_proofs.engines.explorer.layout import Layout, alike_keys
 from hammer2_proofs.engines.explorer.search import indices
-from hammer2_spec.transition_system import Model, stable_name
+from hammer2_spec.transition_system import Model, name_in_words
 
 WORD = 2**64
 
@@ -48,7 +48,7 @@ def explore(
     layout = Layout(model)
     alike = alike_keys(model, layout) if symmetry else ()
     result = Reference(actions={action.name: 0 for action in model.actions})
-    result.reached = {stable_name(witness): None for witness in model.witnesses}
+    result.reached = {name_in_words(witness): None for witness in model.witnesses}
     seen: set[tuple[int, ...]] = set()
     frontier = [_normal(model, state) for state in model.initial]
     level = _fresh(layout, alike, seen, frontier)
@@ -89,10 +89,10 @@ def _fresh(
 def _check_state(model: Model[Any, Any], result: Reference, state: Any) -> None:  # noqa: ANN401  # a state of any model
     for invariant in model.invariants:
         if not invariant(model.setup, state):
-            result.broken.setdefault(stable_name(invariant), result.depth)
+            result.broken.setdefault(name_in_words(invariant), result.depth)
     for witness in model.witnesses:
-        if result.reached[stable_name(witness)] is None and witness(model.setup, state):
-            result.reached[stable_name(witness)] = result.depth
+        if result.reached[name_in_words(witness)] is None and witness(model.setup, state):
+            result.reached[name_in_words(witness)] = result.depth
 
 
 def _successors(model: Model[Any, Any], result: Reference, state: Any) -> list[Any]:  # noqa: ANN401  # a state of any model
@@ -104,7 +104,7 @@ def _successors(model: Model[Any, Any], result: Reference, state: Any) -> list[A
                 continue
             for step in model.step_invariants:
                 if step.covers(action.name) and not step.holds(model.setup, state, after):
-                    result.broken.setdefault(stable_name(step.holds), result.depth)
+                    result.broken.setdefault(name_in_words(step.holds), result.depth)
             after = _normal(model, after)
             if after is None:
                 result.outside += 1

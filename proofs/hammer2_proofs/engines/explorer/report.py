@@ -10,14 +10,14 @@ from typing import Any
 from hammer2_proofs.engines.explorer.itf import value
 from hammer2_proofs.engines.explorer.search import Found
 from hammer2_proofs.engines.explorer.trace import Trace, changes, trace_of_step, trace_to
-from hammer2_spec.transition_system import stable_name
+from hammer2_spec.transition_system import name_in_words
 
 
 def traces(found: Found) -> dict[str, Trace]:
     """Return the shortest counterexample of each violated invariant."""
     result = {name: trace_to(found, state) for name, state in found.broken.items()}
     for step in found.model.step_invariants:
-        name = stable_name(step.holds)
+        name = name_in_words(step.holds)
         if name in found.stepped:
             result[name] = trace_of_step(found, found.stepped[name], step)
     return result

@@ -22,7 +22,7 @@ from hammer2_spec.original.decision.configuration import Quorum, Slot, Verdict
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.replication.protocol import invariants, reading, writing
 from hammer2_spec.replication.protocol.state import Node, Setup, State, majority, reached, usable
-from hammer2_spec.transition_system import Model, stable_name
+from hammer2_spec.transition_system import Model, name_in_words
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
 
 Slots = tuple[Slot, ...]
@@ -203,7 +203,7 @@ class Comparison:
         self.met.update(situations(m, s))
         for holds in PROPERTIES:
             if not holds(m, s):
-                self.refuted.setdefault(stable_name(holds), s)
+                self.refuted.setdefault(name_in_words(holds), s)
 
     @property
     def problems(self) -> list[str]:

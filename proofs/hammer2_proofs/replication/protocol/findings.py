@@ -25,7 +25,7 @@ from hammer2_proofs.support.source_hash import source_hash
 from hammer2_proofs.support.words import counted
 from hammer2_spec.replication import protocol
 from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
-from hammer2_spec.transition_system import Model, for_display, stable_name
+from hammer2_spec.transition_system import Model, name_in_words
 
 STORED: Final = DATA / "findings" / "protocol.jsonl"
 BROKEN, STUCK, HOLDS = "broken", "stuck", "holds"
@@ -105,9 +105,9 @@ def followed(model: Model[Any, Any], steps: Sequence[tuple[str, Sequence[int]]])
 
 def broken_by(model: Model[Any, Any], action: str, before: Any, after: Any) -> set[str]:  # noqa: ANN401  # states of any model
     """Return the invariants that a step violates."""
-    found = {stable_name(invariant) for invariant in model.invariants if not invariant(model.setup, after)}
+    found = {name_in_words(invariant) for invariant in model.invariants if not invariant(model.setup, after)}
     steps = (step for step in model.step_invariants if step.covers(action))
-    return found | {stable_name(step.holds) for step in steps if not step.holds(model.setup, before, after)}
+    return found | {name_in_words(step.holds) for step in steps if not step.holds(model.setup, before, after)}
 
 
 def problems_of(row: Mapping[str, Any]) -> Iterator[str]:
@@ -198,7 +198,7 @@ def format_row(row: Mapping[str, Any]) -> str:
     what = {HOLDS: f"holds ({row.get('states', 0):,} states)", STUCK: "no progress", BROKEN: "broken"}[row["standing"]]
     traces = [] if row["standing"] == HOLDS else [row, *row.get("also", ())]
     ends = (f" after {counted(len(trace['steps']), 'step')}: {trace['sentence']}" for trace in traces)
-    return for_display(f"{describe_ablation(row)}: {what}{';'.join(ends)}")
+    return f"{describe_ablation(row)}: {what}{';'.join(ends)}"
 
 
 def describe_ablation(row: Mapping[str, Any]) -> str:

@@ -20,7 +20,7 @@ from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, conjunction
 from hammer2_spec.replication.protocol import invariants, model
 from hammer2_spec.replication.protocol.inductive import CONSEQUENCES, INDUCTIVE
 from hammer2_spec.replication.protocol.state import UNLIMITED, Client, Node, Phase, Setup, Soft, State, Sync
-from hammer2_spec.transition_system import Action, StepInvariant, stable_name
+from hammer2_spec.transition_system import Action, StepInvariant, name_in_words
 
 MASTERS: Final = 3
 NODES: Final = 3
@@ -70,7 +70,7 @@ PROVED_BY_SURVIVAL: Final = (
 )
 """These follow from the theorem of ``hammer2_spec.replication.survival`` and its link to the protocol."""
 ONLY_EXPLORED: Final = (
-    *(stable_name(predicate) for predicate in CHECKED if predicate not in (*PROVED, *PROVED_BY_SURVIVAL)),
+    *(name_in_words(predicate) for predicate in CHECKED if predicate not in (*PROVED, *PROVED_BY_SURVIVAL)),
     "progress",
     "and the status of nodes where media is lost",
 )
@@ -180,12 +180,12 @@ class Induction:
         opened = closed._replace(clients=(Client(phase=Phase.READY), *closed.clients[1:]))
         for name, state in (("at the start", closed), ("with a session open", opened)):
             for kept in INDUCTIVE:
-                yield Obligation(f"{name}: {stable_name(kept)}", (), kept(self.setup, state))
+                yield Obligation(f"{name}: {name_in_words(kept)}", (), kept(self.setup, state))
 
     def of_action(self, action: Action[Setup, State], wanted: Wanted) -> Iterator[Obligation]:
         """Yield the obligations that an action raises nothing, and preserves the state and step invariants."""
-        kept_too = [(kept, f"{action.name} keeps: {stable_name(kept)}") for kept in INDUCTIVE]
-        steps_too = [(s.holds, f"{action.name}: {stable_name(s.holds)}") for s in STEPS if s.covers(action.name)]
+        kept_too = [(kept, f"{action.name} keeps: {name_in_words(kept)}") for kept in INDUCTIVE]
+        steps_too = [(s.holds, f"{action.name}: {name_in_words(s.holds)}") for s in STEPS if s.covers(action.name)]
         safe = f"{action.name} raises nothing"
         if not any(map(wanted, (safe, *(name for _, name in kept_too + steps_too)))):
             return
@@ -217,7 +217,7 @@ class Induction:
     def consequences(self) -> Iterator[Obligation]:
         """Yield the obligations that the invariants imply their consequences."""
         for follows in CONSEQUENCES:
-            yield Obligation(f"so that {stable_name(follows)}", self.before, self.holds(follows, self.state))
+            yield Obligation(f"so that {name_in_words(follows)}", self.before, self.holds(follows, self.state))
 
 
 def obligations(wanted: Wanted, setup: Setup = SETUP) -> Iterator[Obligation]:

@@ -28,7 +28,7 @@ from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
 from hammer2_spec.replication.protocol.state import UNLIMITED
-from hammer2_spec.transition_system import for_display, stable_name
+from hammer2_spec.transition_system import name_in_words
 
 HOLDS, REFUTED, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.UNDECIDED
 MEMORY = 4 * 1024 * MEBIBYTE
@@ -89,7 +89,7 @@ DEEP = (
     protocol("two clients", (3, 0, 2), (3, 2, 2)),
     replace(
         protocol("two clients, a partition", (3, 0, 2), (3, 2, 3), "split-views"),
-        never=frozenset({OVERTAKEN, "a replaced master is in step again"}),
+        never=frozenset({OVERTAKEN, "a replaced master is back in sync"}),
     ),
     protocol("two clients, a read in parts", (3, 0, 2), (1, 2, 1), "reader"),
     protocol("two clients, two losses", (3, 0, 2), (1, 2, 1), losses=2),
@@ -137,15 +137,15 @@ def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[s
     found = search(build(run.model, run.bounds, run.switches), symmetry=run.symmetry, memory=memory, few=0)
     result = as_object(found, traces(found))
     problems = [f"broken after {counted(len(v['steps']), 'step')}: {v['invariant']}" for v in result["violations"]]
-    checked = [stable_name(function) for function in found.model.invariants]
-    checked += [stable_name(step.holds) for step in found.model.step_invariants]
+    checked = [name_in_words(function) for function in found.model.invariants]
+    checked += [name_in_words(step.holds) for step in found.model.step_invariants]
     if run.live and found.complete:
         # An omitted successor could complete a cycle.
         if found.outside:
             problems.append(f"{found.outside} successors left out")
         else:
             problems += [failure.what for failure in check(found)]
-        checked.append(f"once faults stop, eventually: {stable_name(found.model.goal or check)}")
+        checked.append(f"once faults stop, eventually: {name_in_words(found.model.goal or check)}")
     if found.complete:
         problems += [f"never: {name}" for name in result["never"] if name not in run.never]
         problems += [f"occurs unexpectedly: {name}" for name in sorted(run.never - {*result["never"]})]
@@ -163,7 +163,7 @@ def explore(run: Run, memory: int, expected: Mapping[str, Any] | None) -> dict[s
 def printed(run: Run, result: Mapping[str, Any]) -> None:
     """Print a run's verdict and bounds, and the counts of its actions and witnesses."""
     verdict = "; ".join(result["problems"]) or ("holds" if result["complete"] else f"undecided: {result['stopped']}")
-    print(f"\n{run.name}: {for_display(verdict)}")
+    print(f"\n{run.name}: {verdict}")
     bounds = parameters(build(run.model, run.bounds, run.switches))
     _lines("bounds", [*bounds, "with symmetry" if run.symmetry else "without symmetry"])
     figures = [f"{result['states']:,} states", f"{result['transitions']:,} transitions", f"depth {result['depth']}"]
@@ -176,7 +176,7 @@ def printed(run: Run, result: Mapping[str, Any]) -> None:
 
 
 def _lines(what: str, parts: Iterable[str]) -> None:
-    text = for_display(", ".join(parts))
+    text = ", ".join(parts)
     print(fill(text, WIDTH, initial_indent=f"  {what:8} ", subsequent_indent=" " * 11), flush=True)
 
 
@@ -212,7 +212,7 @@ def main(models: tuple[str, ...], deep: bool, report: Path | None, write: bool) 
 def _concluded(runs: list[Run], results: list[dict[str, Any]], record: Mapping[str, Any]) -> int:
     print("\nproperties, and the number of runs that checked each:")
     for name, many in tally(results).items():
-        print(f"  {many:2}  {for_display(name)}")
+        print(f"  {many:2}  {name}")
     refuted = sum(bool(result["problems"]) for result in results)
     new = sum(r["complete"] and key(run) not in record for run, r in zip(runs, results, strict=False))
     undecided = len(runs) - sum(result["complete"] or bool(result["problems"]) for result in results)

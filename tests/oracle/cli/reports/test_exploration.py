@@ -21,11 +21,11 @@ from hammer2_proofs.engines.explorer.trace import Trace, fields
 from hammer2_proofs.replication.protocol.models import MODELS, build, parameters
 from hammer2_spec.replication.protocol import notation
 from hammer2_spec.replication.protocol.state import UNLIMITED
-from hammer2_spec.transition_system import Model, for_display
+from hammer2_spec.transition_system import Model
 from tests.support.optional_packages import needs_packages
 
-MEDIA = "every majority of intact media yields what was acknowledged"
-READ = "a hard read returns everything acknowledged"
+MEDIA = "every intact majority has all acknowledged writes"
+READ = "hard reads return all acknowledged writes"
 
 
 def run_explore(*options: str) -> Result:
@@ -125,7 +125,7 @@ def test_a_trace_that_violates_two_invariants_is_drawn_once_with_both() -> None:
     needs_packages("llvmlite")
     printed = run_explore("protocol", "--without", "flush-before-ack", "--keep-going", "--depth", "5")
     assert printed.exit_code == 1
-    title = for_display(f"violated after 4 steps: {MEDIA}; {READ}")
+    title = f"violated after 4 steps: {MEDIA}; {READ}"
     assert printed.stdout.count("│ at first") == printed.stdout.count(title) == 1
     assert "expected: An acknowledged write survives as long as a majority" in printed.stdout
     assert "expected: Any answer that a quorum could give now contains every known write" in printed.stdout

@@ -38,7 +38,7 @@ from hammer2_spec.replication.protocol.state import (
     replies,
     without_replies,
 )
-from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced, stable_name
+from hammer2_spec.transition_system import Action, Model, StepInvariant, name_in_words, replaced
 from tests.proofs.replication.protocol.test_tree_resync import end_pass_without_a_flush, lose_source_after_a_later_write
 
 MEMORY = 2**28
@@ -295,8 +295,8 @@ def test_random_states_evaluate_as_in_plain_python(name: str) -> None:
 
 
 def invariant_names(models: Sequence[Model[Any, Any]]) -> set[str]:
-    return {stable_name(one) for model in models for one in model.invariants} | {
-        stable_name(step.holds) for model in models for step in model.step_invariants
+    return {name_in_words(one) for model in models for one in model.invariants} | {
+        name_in_words(step.holds) for model in models for step in model.step_invariants
     }
 
 
@@ -307,13 +307,13 @@ def test_every_checked_invariant_is_violated_in_some_state() -> None:
     bounds = {name: dict[str, int]() for name in MODELS} | {"protocol": {"clients": 2, "losses": 0, "soft_masters": 1}}
     assert invariant_names([build(name, bounds[name], switches[name]) for name in MODELS]) <= checked
     # A state with a negative number cannot be packed, so the step to it is refused (tested below).
-    never = {stable_name(no_number_is_negative)}
+    never = {name_in_words(no_number_is_negative)}
     assert checked - never == set().union(*(compare_random_states(name)[0] for name in EXPLORED))
 
 
 @pytest.mark.long
 def test_each_witness_of_the_models_is_reached_somewhere() -> None:
-    witnesses = {stable_name(witness) for name in EXPLORED for witness in prepared(name)[0].witnesses}
+    witnesses = {name_in_words(witness) for name in EXPLORED for witness in prepared(name)[0].witnesses}
     assert witnesses == frozenset().union(*(compare_random_states(name)[1] for name in EXPLORED))
 
 

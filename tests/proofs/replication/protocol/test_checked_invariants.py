@@ -8,7 +8,7 @@ from hammer2_proofs.replication.protocol.models import build
 from hammer2_proofs.replication.protocol.verification import DEEP, STANDARD, Run
 from hammer2_spec.replication.protocol.inductive import INDUCTIVE
 from hammer2_spec.replication.protocol.model import STEPS_OF_NONATOMIC_READS, STEPS_OF_SOFT_MASTERS, STRENGTHENING_STEPS
-from hammer2_spec.transition_system import Model, StepInvariant, stable_name
+from hammer2_spec.transition_system import Model, StepInvariant, name_in_words
 
 
 class Properties(NamedTuple):
@@ -30,60 +30,60 @@ class Properties(NamedTuple):
 
 
 STATES = {
-    "every majority of intact media yields what was acknowledged",
-    "a hard read returns everything acknowledged",
-    "a tid has one content",
-    "a node declared synchronized is",
-    "a mixture of versions never looks synchronized",
+    "every intact majority has all acknowledged writes",
+    "hard reads return all acknowledged writes",
+    "equal tids have equal content",
+    "nodes reported in sync are up to date",
+    "partial copies never appear in sync",
     "the focus is valid",
-    "msynced and ssynced mean what they say",
+    "msynced and ssynced are accurate",
 }
 STEPS = {
-    "a session that may write gives up only if it is refused",
-    "the media of a write disabled node stays",
+    "writable sessions end only when preempted",
+    "write disabled media is unchanged",
     "acknowledged versions are nested",
-    "what is known is never forgotten",
-    "what is acknowledged is known",
-    "what a read returned is known",
+    "known writes stay known",
+    "acknowledged writes become known",
+    "writes returned by a read become known",
 }
 WITNESSES = {
-    "a quorum is regained by a session after a failure",
-    "a returned node has a tid that nobody else has",
+    "a new session has a quorum after a failure",
+    "a reconnected master is ahead of all others",
     "two resynchronizations at once",
-    "everything was written and acknowledged",
+    "all writes are acknowledged",
     "an unacknowledged write survives a recovery",
 }
-SHARED = "two views that may both write share a master"
-NONATOMIC_READ = "a read in parts returns what was acknowledged before it began"
-READ_START = "a read in parts is judged by what was known when it began"
-RETURNED = "what a read in parts returned is known"
-LOST = "only what a pass copies is lost with its source"
-SOFT = "what a soft master wrote is changed by nobody else"
+SHARED = "writable sessions share a master"
+NONATOMIC_READ = "nonatomic reads return all earlier writes"
+READ_START = "required writes are fixed when a read begins"
+RETURNED = "writes returned by a nonatomic read become known"
+LOST = "losing the source abandons only the snapshot"
+SOFT = "soft master writes are preserved"
 STRENGTHENED = {
     "memory is not behind media",
-    "a write disabled node has nothing dirty",
+    "write disabled nodes have no dirty data",
     "no number is negative",
-    "no version is of a later epoch than was promised",
-    "a session counts in its own epoch",
+    "version epochs do not exceed the promised epoch",
+    "session tids belong to the session epoch",
     "a pass copies a version of its session",
-    "no replies outlive their use",
-    "nothing is ahead of a session in its epoch",
-    "no two sessions have one epoch",
-    "what was recovered is known exactly",
+    "idle and ready clients hold no replies",
+    "sessions have the highest tid of their epoch",
+    "sessions have distinct epochs",
+    "recovered content matches every copy",
     "the first version is empty",
     "no version is a mixture",
-    "what is over leaves nothing behind",
-    "a node that is away takes part in nothing",
-    "a pass never goes back",
+    "finished activities leave no state",
+    "disconnected nodes are inactive",
+    "passes never copy an older version",
 }
 STRENGTHENED_STEPS = {
-    "the tid on media never falls",
-    "no promise is taken back",
-    "a node that is away stays as it is",
+    "durable tids never decrease",
+    "promised epochs never decrease",
+    "disconnected nodes do not change",
 }
 OVERTAKEN = "a resynchronization was overtaken by a write"
-REPLACED = "a replaced master is in step again"
-REPLACED_TWICE = "media replaced a second time is in step again"
+REPLACED = "a replaced master is back in sync"
+REPLACED_TWICE = "a second replacement is back in sync"
 OUTAGE = "no quorum is connected"
 REGAINED = "a quorum was lost and regained"
 STALLED = "a write was acknowledged while a node stalled"
@@ -91,10 +91,10 @@ TWO_SESSIONS = "two sessions at once"
 DIVERGED = "a soft master diverged"
 OUTLIVED = "a pass outlived its session"
 APART = "two sessions in a partition"
-BETWEEN = "a tid between two epochs was chosen"
+BETWEEN = "a client requests an epoch below a promised one"
 FULL = "a node is full"
 SYNCHRONIZED = "all nodes are synchronized"
-COMPLETE = "no write is under way"
+COMPLETE = "no write is pending"
 
 
 def one_client(*witnesses: str, steps: frozenset[str] = frozenset(), goal: str | None = None) -> Properties:
@@ -132,22 +132,22 @@ CHECKED = {
     "two clients, two losses": two_clients(REPLACED, REPLACED_TWICE, STALLED),
     "below the root": Properties(
         {
-            "an unmarked root shows one whole version",
-            "an element that looks certified is",
-            "a target declared in step is",
+            "an unmarked root has one complete version",
+            "certified subtrees are complete",
+            "a writable target is up to date",
         },
-        {"what a pass ends with is on the media", LOST},
+        {"a finished pass is durable", LOST},
         {
             "a mark outlived its pass",
-            "a tid above hides an old leaf but for the mark",
+            "a marked directory has the current tid and a stale leaf",
             "a pass skips a subtree",
             "a pass was overtaken by a write",
-            "a leaf was cut short in the middle",
-            "a write that went astray was taken back",
-            "half of a copy was left behind with its source",
+            "a leaf copy was interrupted",
+            "an abandoned write was rolled back",
+            "an abandoned write was partly copied",
             "a write of several leaves is half done",
         },
-        "the target is in step",
+        "the target is in sync",
     ),
     "progress, faults unlimited": one_client(REPLACED, STALLED, OUTAGE, goal=SYNCHRONIZED),
     "progress, two clients in a partition": two_clients(goal=SYNCHRONIZED),
@@ -173,27 +173,27 @@ CHECKED = {
     "progress, two masters and two clients": two_clients(OUTAGE, goal=SYNCHRONIZED),
     "progress, two clients, media is lost": two_clients(REPLACED, STALLED, goal=SYNCHRONIZED),
     "progress, two clients, endless writes": two_clients(OVERTAKEN, STALLED, goal=SYNCHRONIZED),
-    "progress, nodes stay away": one_client(REPLACED, STALLED, goal="all that is there is synchronized"),
+    "progress, nodes stay away": one_client(REPLACED, STALLED, goal="all connected nodes are synchronized"),
     "operations complete": one_client(REPLACED, STALLED, goal=COMPLETE),
     "five masters, two faults": one_client(REPLACED, OVERTAKEN, STALLED),
     "three writes, three elections": one_client(REPLACED, OVERTAKEN, STALLED, OUTAGE),
 }
 CHECKED["below the root, two tids"] = CHECKED["below the root"]
 ONLY_AND_EXEMPT: dict[str, tuple[set[str], set[str]]] = {
-    "the media of a write disabled node stays": (set(), {"Restamp", "SyncBegin", "SyncFinish", "LoseMedia"}),
-    "a session that may write gives up only if it is refused": ({"GiveUp"}, set()),
+    "write disabled media is unchanged": (set(), {"Restamp", "SyncBegin", "SyncFinish", "LoseMedia"}),
+    "writable sessions end only when preempted": ({"GiveUp"}, set()),
     "acknowledged versions are nested": ({"Acknowledge"}, set()),
-    "what is known is never forgotten": (set(), set()),
-    "what is acknowledged is known": ({"Acknowledge"}, set()),
-    "what a read returned is known": ({"Read"}, set()),
+    "known writes stay known": (set(), set()),
+    "acknowledged writes become known": ({"Acknowledge"}, set()),
+    "writes returned by a read become known": ({"Read"}, set()),
     READ_START: (set(), set()),
     RETURNED: ({"ReadEnd"}, set()),
     SOFT: (set(), {"SoftWrite"}),
-    "what a pass ends with is on the media": ({"EndPass"}, set()),
+    "a finished pass is durable": ({"EndPass"}, set()),
     LOST: ({"LoseSource"}, set()),
-    "the tid on media never falls": (set(), {"LoseMedia"}),
-    "no promise is taken back": (set(), {"LoseMedia"}),
-    "a node that is away stays as it is": (set(), {"Reconnect", "ComeBack", "LoseMedia", "Crash"}),
+    "durable tids never decrease": (set(), {"LoseMedia"}),
+    "promised epochs never decrease": (set(), {"LoseMedia"}),
+    "disconnected nodes do not change": (set(), {"Reconnect", "ComeBack", "LoseMedia", "Crash"}),
 }
 """For each step invariant: the actions that it covers (all if empty), and those that it excludes."""
 
@@ -215,10 +215,10 @@ def model_of(run: Run) -> Model[Any, Any]:
 def checked_by(run: Run) -> Properties:
     model = model_of(run)
     return Properties(
-        {stable_name(one) for one in model.invariants},
-        {stable_name(step.holds) for step in model.step_invariants},
-        {stable_name(one) for one in model.witnesses},
-        stable_name(model.goal) if run.live and model.goal else None,
+        {name_in_words(one) for one in model.invariants},
+        {name_in_words(step.holds) for step in model.step_invariants},
+        {name_in_words(one) for one in model.witnesses},
+        name_in_words(model.goal) if run.live and model.goal else None,
     )
 
 
@@ -242,16 +242,16 @@ def test_step_invariants_cover_the_listed_actions() -> None:
         *(step for run in (*STANDARD, *DEEP) for step in model_of(run).step_invariants),
         *(*STEPS_OF_NONATOMIC_READS, *STEPS_OF_SOFT_MASTERS, *STRENGTHENING_STEPS),
     }
-    assert {stable_name(step.holds): ({*step.only}, {*step.exempt}) for step in steps} == ONLY_AND_EXEMPT
+    assert {name_in_words(step.holds): ({*step.only}, {*step.exempt}) for step in steps} == ONLY_AND_EXEMPT
     assert len(steps) == len(ONLY_AND_EXEMPT)
 
 
 def test_only_invariants_that_need_intact_media_are_omitted_with_media_loss() -> None:
     """Of the twenty inductive invariants, one is always checked, and four do not apply with lost media."""
-    left_out = {stable_name(one) for one in INDUCTIVE} - STRENGTHENED - STATES
+    left_out = {name_in_words(one) for one in INDUCTIVE} - STRENGTHENED - STATES
     assert left_out == {
         "no media is blank or torn",
         "every epoch was promised by a majority",
-        "a promise in a pocket was given",
-        "nobody can win an epoch that was won",
+        "held promises are genuine and exclusive",
+        "no epoch can be won twice",
     }

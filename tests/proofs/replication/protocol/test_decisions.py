@@ -8,7 +8,7 @@ from hammer2_cluster.original import resolve as implemented
 from hammer2_proofs.replication.protocol import decisions
 from hammer2_spec.original.decision.configuration import Quorum, Slot, Verdict
 from hammer2_spec.replication.protocol.state import Setup, State
-from hammer2_spec.transition_system import Model, stable_name
+from hammer2_spec.transition_system import Model, name_in_words
 from hammer2_spec.vocabulary import ClusterFlag
 
 Changed = Callable[[Verdict], Verdict]
@@ -85,7 +85,7 @@ def test_injected_verdict_bug_is_detected(
 ) -> None:
     sound = implemented.choose
     monkeypatch.setattr(implemented, "choose", lambda *given: changed(sound(*given)))
-    assert stable_name(detected) in compared(model, states).refuted
+    assert name_in_words(detected) in compared(model, states).refuted
 
 
 @pytest.mark.slow
@@ -98,8 +98,8 @@ def test_injected_vote_counting_bug_is_detected(
 
     monkeypatch.setattr(implemented, "quorum", count_all_slots)
     refuted = compared(model, states).refuted
-    assert stable_name(decisions.hard_reads_agree_with_resolve) in refuted
-    assert stable_name(decisions.hard_reads_agree_with_the_original_resolve) in refuted
+    assert name_in_words(decisions.hard_reads_agree_with_resolve) in refuted
+    assert name_in_words(decisions.hard_reads_agree_with_the_original_resolve) in refuted
 
 
 def test_unreached_situation_is_reported() -> None:

@@ -69,7 +69,7 @@ def example(mechanism: str) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("changed", "problem"),
     [
-        ({"sentence": "a tid has one content"}, "the last step breaks"),
+        ({"sentence": "equal tids have equal content"}, "the last step breaks"),
         ({"switches": []}, "cannot happen after 3 steps"),
         ({"steps": [["Acknowledge", [0]]]}, "cannot happen after 0 steps"),
     ],

@@ -41,9 +41,9 @@ def test_inductive_invariants_hold_in_every_reachable_state_of_a_small_cluster()
 
 def test_unproved_invariants_are_listed() -> None:
     assert ONLY_EXPLORED == (
-        "a read in parts returns what was acknowledged before it began",
-        "a read in parts is judged by what was known when it began",
-        "what a read in parts returned is known",
+        "nonatomic reads return all earlier writes",
+        "required writes are fixed when a read begins",
+        "writes returned by a nonatomic read become known",
         "progress",
         "and the status of nodes where media is lost",
     )
@@ -57,7 +57,9 @@ def selected(text: str, **without: bool) -> list[Obligation]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("text", ["Win keeps: ", "SyncFinish: ", "Heal keeps: a tid has one content", "so that "])
+@pytest.mark.parametrize(
+    "text", ["Win keeps: ", "SyncFinish: ", "Heal keeps: equal tids have equal content", "so that "]
+)
 def test_actions_preserve_the_invariants(text: str) -> None:
     asked = selected(text)
     assert asked
@@ -68,10 +70,10 @@ def test_actions_preserve_the_invariants(text: str) -> None:
 @pytest.mark.parametrize(
     ("mechanism", "text"),
     [
-        ("promise", "Promise keeps: a promise in a pocket was given"),
-        ("never_lower", "SyncBegin keeps: a pass never goes back"),
-        ("check_predecessor", "Deliver keeps: a tid has one content"),
-        ("epoch_in_tid", "Win keeps: a session counts in its own epoch"),
+        ("promise", "Promise keeps: held promises are genuine and exclusive"),
+        ("never_lower", "SyncBegin keeps: passes never copy an older version"),
+        ("check_predecessor", "Deliver keeps: equal tids have equal content"),
+        ("epoch_in_tid", "Win keeps: session tids belong to the session epoch"),
         ("keep_old_version", "SyncBegin keeps: no media is blank or torn"),
     ],
 )
@@ -95,7 +97,7 @@ def follow_over_its_own_writes(_m: Setup, s: State, c: int, k: int) -> State | N
 )
 def test_soft_master_invariant_depends_on_the_follow_guard(step: Callable[..., State | None], status: Status) -> None:
     [action] = [replace(action, step=step) for action in ACTIONS if action.name == "SoftFollow"]
-    name = "SoftFollow: what a soft master wrote is changed by nobody else"
+    name = "SoftFollow: soft master writes are preserved"
     asked = {obligation.name: obligation for obligation in Induction(SETUP).of_action(action, name.__eq__)}
     result = discharge(asked[name])
     assert result.status is status

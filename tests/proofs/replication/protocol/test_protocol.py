@@ -32,9 +32,9 @@ from hammer2_spec.replication.protocol.state import (
 )
 from hammer2_spec.transition_system import Model, replaced
 
-MEDIA = "every majority of intact media yields what was acknowledged"
-READ = "a hard read returns everything acknowledged"
-ONE_CONTENT = "a tid has one content"
+MEDIA = "every intact majority has all acknowledged writes"
+READ = "hard reads return all acknowledged writes"
+ONE_CONTENT = "equal tids have equal content"
 
 
 def setup(*, masters: int = 3, views: tuple[int, ...] = (0b111,), **changes: object) -> Setup:
@@ -229,9 +229,7 @@ def test_overwriting_a_written_soft_master_is_detected(injected: Callable[..., S
         ),
     )
     broken = traces(search(model, symmetry=True))
-    assert {name: len(trace.steps) for name, trace in broken.items()} == {
-        "what a soft master wrote is changed by nobody else": steps
-    }
+    assert {name: len(trace.steps) for name, trace in broken.items()} == {"soft master writes are preserved": steps}
 
 
 @pytest.mark.long
@@ -317,10 +315,10 @@ A_READ = [("ReadStart", []), ("ReadAnswer", [0]), ("ReadAnswer", [1])]
 @pytest.mark.parametrize(
     ("steps", "forgets", "detected"),
     [
-        ([*A_WRITE, ("Acknowledge", [0])], "the last step", "what is acknowledged is known"),
-        ([*A_WRITE, ("Read", [])], "the last step", "what a read returned is known"),
-        ([*A_WRITE, *A_READ, ("ReadEnd", [])], "the last step", "what a read in parts returned is known"),
-        ([*A_WRITE, ("Acknowledge", [0]), ("Begin", [0])], "everything", "what is known is never forgotten"),
+        ([*A_WRITE, ("Acknowledge", [0])], "the last step", "acknowledged writes become known"),
+        ([*A_WRITE, ("Read", [])], "the last step", "writes returned by a read become known"),
+        ([*A_WRITE, *A_READ, ("ReadEnd", [])], "the last step", "writes returned by a nonatomic read become known"),
+        ([*A_WRITE, ("Acknowledge", [0]), ("Begin", [0])], "everything", "known writes stay known"),
     ],
 )
 def test_forgetting_a_known_write_violates_a_step_invariant(
@@ -378,7 +376,7 @@ def test_two_sessions_can_both_write_only_without_fixed_majority() -> None:
     for present, steps in ((bounds, None), (without(bounds, "fixed_majority"), 7)):
         found = search(replace(protocol(present), witnesses=(two_sessions_may_write,)), symmetry=True, keep_going=True)
         broken = {name: len(trace.steps) for name, trace in traces(found).items()}
-        assert broken.get("two views that may both write share a master") == steps
+        assert broken.get("writable sessions share a master") == steps
         assert (found.reached["two sessions may write"] is None) == (steps is None)
 
 

@@ -14,9 +14,9 @@ from hammer2_spec.replication.protocol.tree import MECHANISMS, Tree, TreeSetup, 
 from hammer2_spec.replication.protocol.tree_model import DESCRIPTIONS
 from hammer2_spec.transition_system import Model
 
-WHOLE = "an unmarked root shows one whole version"
-CERTIFIED = "an element that looks certified is"
-ENDED = "what a pass ends with is on the media"
+WHOLE = "an unmarked root has one complete version"
+CERTIFIED = "certified subtrees are complete"
+ENDED = "a finished pass is durable"
 
 
 def tree(tids: int, *without: str) -> Model[TreeSetup, Tree]:
@@ -46,7 +46,7 @@ def without_action(model: Model[TreeSetup, Tree], name: str) -> Model[TreeSetup,
 
 @pytest.mark.slow
 def test_partly_copied_abandoned_write_requires_a_lost_source() -> None:
-    assert search(without_action(tree(2), "LoseSource")).never == ["half of a copy was left behind with its source"]
+    assert search(without_action(tree(2), "LoseSource")).never == ["an abandoned write was partly copied"]
 
 
 def lose_source_after_a_later_write(m: TreeSetup, s: Tree) -> Tree | None:
@@ -58,7 +58,7 @@ def lose_source_after_a_later_write(m: TreeSetup, s: Tree) -> Tree | None:
 def test_losing_a_write_after_the_snapshot_is_detected_with_three_tids() -> None:
     found = search(with_step(tree(3), "LoseSource", lose_source_after_a_later_write))
     assert {name: [step.action for step in trace.steps] for name, trace in traces(found).items()} == {
-        "only what a pass copies is lost with its source": ["Write", "Crash", "BeginPass", "Write", "LoseSource"]
+        "losing the source abandons only the snapshot": ["Write", "Crash", "BeginPass", "Write", "LoseSource"]
     }
 
 

@@ -115,7 +115,7 @@ CORRUPTIONS: dict[str, Callable[[World], object]] = {
     "write 1 is applied twice": write_it_again,
     "the read lacks write 1, which was acknowledged or read": lambda world: world.judge.read(0, world.judge.known),
     "the read is writes 1, 2: with write 2, which was refused": read_what_was_refused,
-    "every majority of intact media yields what was acknowledged": acknowledge_too_early,
+    "every intact majority has all acknowledged writes": acknowledge_too_early,
     "Acknowledge(0,) was taken although its guard is false": lambda world: world.control.actions.append(
         ("Acknowledge", (0,))
     ),
