@@ -23,11 +23,12 @@ CONTENT = b"so many bytes, which fit into the inode"
 TARGET = 2
 
 
-def new_store(nodes: int, size: int) -> tuple[list[Device], Store]:
+def new_store(nodes: int, size: int) -> list[Device]:
     """Create masters on devices in memory."""
     ids = count(1)
     devices: list[Device] = [MemoryDevice(size) for _ in range(nodes)]
-    return devices, Store.make(devices, [PfsType.MASTER] * nodes, lambda: next(ids).to_bytes(16, "big"))
+    Store.make(devices, [PfsType.MASTER] * nodes, lambda: next(ids).to_bytes(16, "big"))
+    return devices
 
 
 @contextmanager
@@ -60,13 +61,10 @@ def wait_for_sync(service: Service) -> None:
 
 def traffic() -> list[Figure]:
     """Measure the blocks read and copied after a node has missed changes to a share of the files."""
-    devices, store = new_store(3, 1 << 26)
-    filesystem = store.mount()
-    store.run(put_all(filesystem, range(ENTRIES), CONTENT))
-    store.run(filesystem.flush())
+    devices = new_store(3, 1 << 26)
     figures = []
     with serving(devices) as service:
-        service.run(0, service.clients[0].session.open)
+        service.write(0, partial(put_all, service.clients[0].filesystem, range(ENTRIES), CONTENT))
         wait_for_sync(service)
         for share in SHARES:
             service.failures.disconnected(TARGET)

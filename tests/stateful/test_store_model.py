@@ -32,7 +32,7 @@ from hammer2_cluster.storage.tree.making import format_volume, open_volume
 from hammer2_cluster.storage.tree.modification import modify, setflush
 from hammer2_spec.original.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, ChainFlag, Delete, Lookup, PfsType, Resolve
-from tests.support.store_kit import content_of, make, memory, problems, put, read, reopen, tree_of
+from tests.support.store_kit import content_of, make, memory, mounted, problems, put, read, reopen, tree_of
 
 KEYS = st.one_of(st.integers(0, 120), st.integers(0, 2**64 - 1), st.sampled_from([0, KEY_MAX, KEY_MAX - 1, 1 << 63]))
 COUNTS = st.sampled_from([1, 9, 30, 100])
@@ -275,7 +275,7 @@ class FilesAreADictionary(RuleBasedStateMachine):
         self.put_many(random.Random(seed), few)
 
     def _mount(self) -> None:
-        self.filesystem = self.store.mount()
+        self.filesystem = mounted(self.store)
         assert not [
             why
             for kind, why in zip(self.types, self.filesystem.left_out, strict=True)
@@ -367,7 +367,7 @@ class FilesAreADictionary(RuleBasedStateMachine):
         self.files = dict(self.durable)
         self._mount()
         for label, files in self.snapshots.items():
-            assert content_of(self.store, self.store.mount(label)) == files
+            assert content_of(self.store, mounted(self.store, label)) == files
 
     @invariant()
     def the_files_are_those_of_the_dictionary(self) -> None:
@@ -405,7 +405,7 @@ def test_names_with_colliding_hashes_are_distinguished(monkeypatch: pytest.Monke
 
 def test_rename_to_an_existing_name_is_refused() -> None:
     store = make(memory(3, 1 << 19))
-    filesystem, files = store.mount(), {b"a": b"one", b"b": b"two" * 500}
+    filesystem, files = mounted(store), {b"a": b"one", b"b": b"two" * 500}
     for name, data in files.items():
         put(store, filesystem, name, data)
     for new in (b"a", b"b"):
@@ -419,7 +419,7 @@ def test_name_is_refused_when_its_hash_range_is_full(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(directory_module, "dirhash", lambda _name: 1 << 63 | 0x8000)
     monkeypatch.setattr(directory_module, "DIRHASH_LOMASK", 3)
     store = make(memory(1, 1 << 19))
-    filesystem = store.mount()
+    filesystem = mounted(store)
     for n in range(4):
         put(store, filesystem, b"%d" % n, b"")
     with pytest.raises(FilesystemError, match="too many names have the hash of '4'"):
@@ -432,7 +432,7 @@ def test_name_is_refused_when_its_hash_range_is_full(monkeypatch: pytest.MonkeyP
 @pytest.mark.parametrize(("flags", "reads"), [(Lookup.NODATA, 0), (0, 0), (Lookup.ALWAYS, 1)])
 def test_lookup_reads_a_data_block_only_with_the_always_flag(flags: int, reads: int) -> None:
     device = FaultyDevice(memory(1, 1 << 19)[0])
-    put(store := make([device]), filesystem := store.mount(), b"a", b"x" * 3000)
+    put(store := make([device]), filesystem := mounted(store), b"a", b"x" * 3000)
     store.run(filesystem.flush())
 
     async def read() -> tuple[int, bool]:
@@ -454,7 +454,7 @@ def test_lookup_reads_a_data_block_only_with_the_always_flag(flags: int, reads: 
 def test_large_file_is_written_with_bounded_buffering() -> None:
     devices = memory(1, 1 << 25)
     store = make(devices)
-    filesystem, chance = store.mount(), random.Random(12)
+    filesystem, chance = mounted(store), random.Random(12)
     pieces = [chance.randbytes(1 << 20) for _ in range(20)]
     volume = store.volumes[0]
     assert volume is not None
@@ -475,7 +475,7 @@ def test_large_file_is_written_with_bounded_buffering() -> None:
     store = reopen(devices)
     expected = bytearray(b"".join(pieces))
     expected[5:33] = b"changed after it was written"
-    assert read(store, store.mount(), b"large") == expected
+    assert read(store, mounted(store), b"large") == expected
 
 
 def test_block_modified_while_its_parent_is_being_locked_is_flushed_again(
@@ -483,7 +483,7 @@ def test_block_modified_while_its_parent_is_being_locked_is_flushed_again(
 ) -> None:
     devices = memory(1)
     store = make(devices)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     put(store, filesystem, b"f", b"content")
     super_root = deref(deref(store.volumes[0]).super_root)
     lock_parent, changed = flush_module._lock_parent, list[int]()  # noqa: SLF001 - the only point where another writer can intervene
@@ -500,4 +500,4 @@ def test_block_modified_while_its_parent_is_being_locked_is_flushed_again(
     assert changed != [super_root.bref.data_off]
     assert not problems(devices)
     again = reopen(devices)
-    assert read(again, again.mount(), b"f") == b"content"
+    assert read(again, mounted(again), b"f") == b"content"

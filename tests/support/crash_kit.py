@@ -18,7 +18,7 @@ from hammer2_cluster.storage.device.crash import (
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
-from tests.support.store_kit import SIZE, Files, content_of, problems, reopen
+from tests.support.store_kit import SIZE, Files, content_of, mounted, problems, reopen
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
 """The ``fuzz`` profile runs more cases."""
@@ -71,7 +71,7 @@ def checked(images: Sequence[MemoryDevice], allowed: Sequence[Files], where: str
         found = files_of(cluster)
     assert found in allowed, where
     store = reopen(copies)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     assert sum(map(bool, filesystem.left_out)) < len(images) / 2, where
     assert content_of(store, filesystem) == found, where
     assert problems(copies) == [], where

@@ -16,7 +16,7 @@ from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.tree.chains import dirhash
 from tests.support.cluster_kit import GRACE, Cluster, equal_nodes
 from tests.support.sim_kit import read_all
-from tests.support.store_kit import make, memory
+from tests.support.store_kit import commit, make, memory, snapshotting
 
 Files = dict[bytes, bytes]
 NAMES = sorted((b"file %d" % number for number in range(20)), key=dirhash)
@@ -107,11 +107,8 @@ def _copies_of(images: Sequence[bytes]) -> list[MemoryDevice]:
 def images_with(names: tuple[bytes, ...], resynced: int | None, snapshots: int) -> list[bytes]:
     """The directory has had all names. A resync copies only the remaining ones, and so builds other tables."""
     devices = memory(MASTERS, 1 << 20)
-    store = make(devices, radixes=[10] * MASTERS)
-    filesystem = store.mount()
-    for number in range(snapshots):
-        store.run(filesystem.snapshot(b"snapshot %d" % number))
-    store.run(filesystem.flush())
+    make(devices, radixes=[10] * MASTERS)
+    commit(devices, *(snapshotting(b"snapshot %d" % number) for number in range(snapshots)))
     cluster = Cluster(MASTERS, memories=devices, watched=True)
 
     async def fill() -> None:

@@ -30,7 +30,7 @@ from hammer2_cluster.storage.tree.volume import Volume, entries_in
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from tests.support.cluster_kit import Cluster, equal_nodes, nothing, tids_below
 from tests.support.sim_kit import by_seed
-from tests.support.store_kit import Tree, make, memory, problems, put, reopen, tree_of
+from tests.support.store_kit import Tree, commit, make, memory, mounted, problems, reopen, storing, tree_of
 from tests.support.store_writer import resynchronize
 
 SIZE = 1 << 20
@@ -65,17 +65,10 @@ def media() -> Media:
 def media_with(files: Mapping[bytes, bytes]) -> Media:
     """Return the images of three nodes, the last of which has missed these files."""
     devices = memory(3, SIZE)
-    store = make(devices, radixes=[12, 12, 10])
-    filesystem = store.mount()
-    put(store, filesystem, b"old", b"!" * 70_000)
-    store.run(filesystem.flush())
+    make(devices, radixes=[12, 12, 10])
+    commit(devices, storing({b"old": b"!" * 70_000}))
     old = [bytes(device.content) for device in devices]
-    store = reopen([*devices[:2], None])
-    filesystem = store.mount()
-    store.run(filesystem.remove(b"old"))
-    for name, data in files.items():
-        put(store, filesystem, name, data)
-    store.run(filesystem.flush())
+    commit([*devices[:2], None], storing({b"old": None, **files}))
     return Media(old, [*(bytes(device.content) for device in devices[:2]), old[2]])
 
 
@@ -238,7 +231,7 @@ def test_filling_a_new_medium_resumes_after_a_crash(media: Media) -> None:
     cluster.sim.run(0, cluster.sessions[0].write(nothing))  # records the replacement
     images = images_after(cluster)
     store = reopen(on(images))
-    assert store.mount().left_out == ["", "", "has no 'ROOT'"], "a partial copy is not a version"
+    assert mounted(store).left_out == ["", "", "has no 'ROOT'"], "a partial copy is not a version"
     assert store.snapshots() == []
     cluster = resynchronized(on(images))
     cluster.sim.run(
@@ -337,11 +330,7 @@ MANY = 2 * CHECKPOINT_EVERY
 def test_killed_resync_resumes_from_its_checkpoint(tmp_path: Path) -> None:
     devices = [FileDevice.make(tmp_path / f"{n}.img", 1 << 23) for n in range(3)]
     make(devices)
-    store = reopen([*devices[:2], None])
-    filesystem = store.mount()
-    for n in range(MANY):
-        put(store, filesystem, b"%d" % n, b"little")
-    store.run(filesystem.flush())
+    commit([*devices[:2], None], storing({b"%d" % n: b"little" for n in range(MANY)}))
     for device in devices:
         device.close()
     copied = [resynchronizing(tmp_path, until) for until in (MANY * 3 // 4, MANY)]
@@ -349,7 +338,7 @@ def test_killed_resync_resumes_from_its_checkpoint(tmp_path: Path) -> None:
     assert sum(copied) <= MANY + CHECKPOINT_EVERY
     devices = [FileDevice(tmp_path / f"{n}.img") for n in range(3)]
     assert problems(devices) == []
-    assert reopen(devices).mount().left_out == ["", "", ""]
+    assert mounted(reopen(devices)).left_out == ["", "", ""]
 
 
 def resynchronizing(directory: Path, until: int) -> int:

@@ -5,8 +5,8 @@ from pathlib import Path
 import pytest
 
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.replication import _released_writer
 from hammer2_cluster.replication.disks.comparison import Difference, differences, files_on
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.local import LABEL, Store
 from hammer2_cluster.replication.state.numbering import zero_sequence
 from hammer2_cluster.storage.device.device import Device
@@ -15,7 +15,7 @@ from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_command_kit import run
-from tests.support.store_kit import Ids, make, memory, put, reopen, small_cluster
+from tests.support.store_kit import Ids, commit, make, memory, mounted, put, small_cluster, storing
 
 BIG = b"0123456789" * 9000
 
@@ -27,7 +27,7 @@ def compared(devices: list[Device]) -> list[Difference]:
 def write_alone(devices: list[Device], name: bytes, data: bytes | None) -> None:
     """Write on one node only, with the tid under which the others wrote something else."""
     store = Store.open(devices, Ids())
-    filesystem = store.mount()
+    filesystem = mounted(store)
     if data is None:
         store.run(filesystem.remove(name))
     else:
@@ -40,7 +40,7 @@ def made() -> list[Device]:
     devices: list[Device] = [*memory(2)]
     for device in devices:
         store = make([device])
-        filesystem = store.mount()
+        filesystem = mounted(store)
         put(store, filesystem, b"big", BIG)
         put(store, filesystem, b"small", b"little")
         store.run(filesystem.flush())
@@ -71,7 +71,7 @@ def test_differing_file_is_reported_with_its_node_groups(name: bytes, data: byte
 
 @pytest.mark.slow
 def test_fsck_reports_which_synchronized_nodes_differ(tmp_path: Path, monkeypatch) -> None:
-    monkeypatch.setattr(_released_writer, "random_sequence", zero_sequence)  # as releases up to 0.7.0 reused tids
+    monkeypatch.setattr(Engine, "_first_sequence", staticmethod(zero_sequence))  # versions up to 0.7.0 reused tids
     images = tmp_path / "store"
     images.mkdir()
     devices: list[Device] = [FileDevice.make(images / f"{n}.img", 1 << 20) for n in range(3)]
@@ -82,11 +82,9 @@ def test_fsck_reports_which_synchronized_nodes_differ(tmp_path: Path, monkeypatc
         for n, copy in enumerate(copies):
             copy.write_bytes((images / f"{n}.img").read_bytes())
         opened: list[Device] = [FileDevice(copy) for copy in copies]
-        store = reopen(opened)
-        filesystem = store.mount()
-        put(store, filesystem, name, BIG)
-        store.run(filesystem.flush())
-        store.close()
+        commit(opened, storing({name: BIG}))
+        for device in opened:
+            device.close()
         both.append(copies)
     for n, copy in enumerate([*both[0][:2], both[1][2]]):
         (images / f"{n}.img").write_bytes(copy.read_bytes())
@@ -103,7 +101,7 @@ def test_fsck_reports_which_synchronized_nodes_differ(tmp_path: Path, monkeypatc
 def test_blocks_that_snapshots_share_are_read_once() -> None:
     device = FaultyDevice(memory(1)[0])
     store = make([device])
-    filesystem = store.mount()
+    filesystem = mounted(store)
     for n in range(40):
         put(store, filesystem, b"%d" % n, b"x")
     reads = []

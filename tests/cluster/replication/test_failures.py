@@ -32,7 +32,7 @@ from hammer2_cluster.storage.tree.volume_header import SECOND_COPIES, BadVolumeE
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, BrefFlag, BrefType, PfsType
 from tests.support.cluster_kit import FAST, Cluster, equal_nodes, nothing
 from tests.support.sim_kit import FILES, by_seed
-from tests.support.store_kit import Ids, make, memory, problems, tree_of
+from tests.support.store_kit import Ids, commit, make, memory, problems, snapshotting, tree_of
 
 BIG = b"0123456789" * 9000
 
@@ -612,8 +612,8 @@ def test_node_whose_root_cannot_be_read_is_not_resynchronized() -> None:
 
 def test_node_remounted_before_any_write_keeps_its_snapshots() -> None:
     devices = memory(3)
-    store = make(devices)
-    store.run(store.mount().snapshot(b"then"))
+    make(devices)
+    commit(devices, snapshotting(b"then"))
     cluster = Cluster(memories=devices)
     cluster.failures.disconnected(2)
     cluster.mount_again(2)

@@ -25,7 +25,18 @@ from hammer2_cluster.storage.files.pfs import make_root
 from hammer2_cluster.storage.tree.making import open_volume
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import by_seed
-from tests.support.store_kit import make, memory, problems, put, read, reopen, tree_of
+from tests.support.store_kit import (
+    commit,
+    make,
+    memory,
+    mounted,
+    problems,
+    read,
+    reopen,
+    snapshotting,
+    storing,
+    tree_of,
+)
 
 SMALL = 1 << 19
 """The size of the last node in bytes. The others are twice as large."""
@@ -48,13 +59,10 @@ def with_snapshots(
 ) -> list[MemoryDevice]:
     """Return nodes with snapshots of deleted files. ``lost_on`` maps a node to the snapshots that it lacks."""
     devices = [*memory(large, 2 * SMALL), *memory(small, SMALL)]
-    store = make(devices)
-    filesystem = store.mount()
+    make(devices)
     for label, content in contents.items():
-        put(store, filesystem, label, content)
-        store.run(filesystem.snapshot(label))
-        store.run(filesystem.remove(label))
-        store.run(filesystem.flush())
+        commit(devices, storing({label: content}), snapshotting(label), storing({label: None}))
+    store = reopen(devices)
     for n, labels in (lost_on or {}).items():
         volume = store.volumes[n]
         assert volume is not None
@@ -101,7 +109,7 @@ def test_full_node_removes_its_oldest_snapshot_and_resynchronizes() -> None:
     store = reopen(devices)
     assert [labels_on(store, n) for n in range(3)] == [[b"first", b"second"]] * 2 + [[b"second"]]
     for label, content in OLD.items():
-        assert read(store, store.mount(label), label) == content, "the remaining copies are complete"
+        assert read(store, mounted(store, label), label) == content, "the remaining copies are complete"
 
 
 @pytest.mark.slow
@@ -269,11 +277,9 @@ def test_node_that_fills_up_during_a_write_removes_a_snapshot() -> None:
 @pytest.mark.claims("C94")
 def test_snapshots_with_the_same_tid_are_not_interchangeable() -> None:
     devices = memory(3, SMALL)
-    store = make(devices)
-    filesystem = store.mount()
-    put(store, filesystem, b"file", b"x")
-    for label in (b"first", b"second"):
-        store.run(filesystem.snapshot(label))
+    make(devices)
+    commit(devices, storing({b"file": b"x"}), snapshotting(b"first"), snapshotting(b"second"))
+    store = reopen(devices)
     first, second = at_once(snapshots_on(store.chains, deref(store.volumes[0])))
     second = second._replace(mirror_tid=first.mirror_tid)  # as in stores written before the catalog existed
     assert oldest_to_spare([first, second], [[first], [second]]) is None
@@ -284,7 +290,7 @@ def test_snapshots_with_the_same_tid_are_not_interchangeable() -> None:
 def test_mounted_snapshot_is_not_removed() -> None:
     store = reopen(with_snapshots())
     assert labels_on(store, 2) == [b"first", b"second"], "the oldest first"
-    store.mount(b"first")
+    mounted(store, b"first")
     assert labels_on(store, 2) == [b"second"]
 
 
@@ -296,6 +302,6 @@ def test_empty_pfs_with_a_snapshots_name_is_not_in_sync() -> None:
     assert other is not None
     root = next(root for root in at_once(snapshots_on(store.chains, other)) if root.inode.name == b"first")
     store.run(make_root(store.on, store.chains, volume, root.inode))
-    filesystem = store.mount(b"first")
+    filesystem = mounted(store, b"first")
     assert filesystem.left_out == [f"at tid 0, not {root.mirror_tid}", "", ""]
     assert read(store, filesystem, b"first") == OLD[b"first"]

@@ -8,7 +8,7 @@ from hammer2_cluster.replication.local import Store
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Node
 from tests.support.sim_kit import FILES, devices_with
-from tests.support.store_kit import content_of, put
+from tests.support.store_kit import content_of, mounted, put
 
 
 @pytest.mark.claims("C08")
@@ -20,7 +20,7 @@ def test_single_node_needs_no_task_and_no_queue(monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(Node, "accept", never)
     monkeypatch.setattr(FrontEnd, "ask", never)
     store = Store.open(devices_with(1), lambda: bytes(16))
-    filesystem = store.mount()
+    filesystem = mounted(store)
     put(store, filesystem, b"c", b"new")
     store.run(filesystem.flush())
-    assert content_of(store, store.mount()) == {**FILES, b"c": b"new"}
+    assert content_of(store, mounted(store)) == {**FILES, b"c": b"new"}

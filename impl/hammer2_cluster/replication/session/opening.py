@@ -14,7 +14,6 @@ from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.storage.device.device import WriteError
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.ancestry import Present, after_restamp
-from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
 from hammer2_cluster.storage.tree.promises import write_promise
@@ -189,26 +188,20 @@ class Opener:
             return
         chain = context.root_on(node)
         async with chain.volume.settling(), to_be_flushed(chain):  # excludes any change in progress
-            if self._has_unfinished_write(chain):
+            if chain.flags & CHAIN_FLUSH_MASK:  # an unfinished write
                 context.failures.disconnected(node, Cause.STALL)
             if not context.control.attempt(
                 Action.RESTAMP, context.number, node, when=lambda: context.client.tid == tid
             ):
                 return
             context.failures.stamped(node)
-            await self._stamp(chain, tid)
+            await flushing.write_blocks(chain, tid)
             if chain.bref.key == dirhash(LABEL):
                 header = chain.volume.header
                 header.ancestry = after_restamp(header.ancestry, adopted_tid, tid, present)
         await flushing.write_headers(context, node, chain.volume, tid)
         if chain.volume.refused:
             self._full.add(node)
-
-    def _has_unfinished_write(self, chain: StoredChain) -> bool:
-        return bool(chain.flags & CHAIN_FLUSH_MASK)
-
-    async def _stamp(self, chain: StoredChain, tid: int) -> None:
-        await flushing.write_blocks(chain, tid)
 
     def _is_decided(self) -> bool:
         return self._context.may(Action.READY) or self._context.may(Action.GIVE_UP) or self._are_too_many_full()

@@ -4,7 +4,6 @@ It has one directory, files of any size, names of any bytes, and snapshots. Ever
 Failure detection and recovery belong to ``replication``: a node that is out of sync at mount time is simply excluded.
 """
 
-from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
 from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
@@ -46,7 +45,6 @@ from hammer2_cluster.storage.tree.deletion import delete_table
 from hammer2_cluster.storage.tree.freemap import MAX_REFERENCES
 from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
-from hammer2_cluster.storage.tree.write_digest import NOTHING, Journal
 from hammer2_spec.vocabulary import (
     CHAIN_FLUSH_MASK,
     DIRHASH_VISIBLE,
@@ -85,25 +83,9 @@ class Filesystem:
     _stored = staticmethod(own)
     _find = staticmethod(find)
 
-    def __init__(
-        self,
-        on: Runner,
-        chains: StoredChains,
-        label: bytes,
-        root: Cluster,
-        why: list[str],
-        journal: Journal | None = None,
-        commit: Callable[[], int] | None = None,
-    ) -> None:
-        """Wrap the root of a PFS.
-
-        journal: the layer below ``on``, which tells a flush which nodes missed a change.
-        commit: commits the changes in memory through a session, and returns their tid.
-        """
-        self._commit: Final = commit
-        self._has_committed = False
+    def __init__(self, on: Runner, chains: StoredChains, label: bytes, root: Cluster, why: list[str]) -> None:
+        """Wrap the root of a PFS."""
         self._on: Final = on
-        self._journal: Final = journal
         self._chains: Final = chains
         self.label: Final = label
         self.pmp: Final[Pfs] = deref(root.pmp)
@@ -295,9 +277,6 @@ class Filesystem:
 
     # ---- space and flushing
 
-    def _members(self) -> list[StoredChain]:
-        return [own(chain) for _, chain in self._root.members()]
-
     async def _must_have_room(self, locked: Cluster, size: int) -> None:
         """Raise NoSpaceError unless a file of ``size`` bytes fits on a majority of the masters.
 
@@ -324,49 +303,15 @@ class Filesystem:
             if not is_enough():
                 raise refused[0]
 
-    def _begin(self) -> None:
-        """Start new digests, now that all members are in sync."""
-        if self._journal is not None:
-            for slot, _ in self._root.members():
-                self._journal.begin(slot, 0)
-
-    def _fail_diverged_members(self) -> None:
-        """Fail the members whose changes differ from the masters' majority, so that they do not get the new tid.
-
-        Raises UnavailableError if no majority remains.
-        """
-        if self._journal is None:
-            return
-        digests = {
-            slot: self._journal.digest(slot) for slot, chain in self._root.members() if own(chain).volume.failed is None
-        }
-        votes = Counter(digest for slot, digest in digests.items() if self.pmp.pfs_types[slot] == PfsType.MASTER)
-        decided = max(votes, key=votes.__getitem__, default=NOTHING)
-        for slot, digest in digests.items():
-            # Such a member will be resynchronized.
-            awaits_resync = digest == NOTHING and self.pmp.pfs_types[slot] not in WRITABLE_TYPES
-            if digest != decided and not awaits_resync:
-                volume = own(deref(self._root.array[slot].chain)).volume
-                cause = volume.unreadable or "it has not done the same as the other nodes"
-                volume.fail(volume.refused or ReadError(cause))
-        self._must_be_written(self._root)
-
     def _are_enough(self, nodes: Iterable[int]) -> bool:
         """Return whether the nodes include a majority of the masters."""
         return sum(self.pmp.pfs_types[slot] == PfsType.MASTER for slot in nodes) > self.pmp.pfs_nmasters // 2
 
     async def flush(self) -> None:
-        """Make all changes durable under one new tid. Raises UnavailableError if too few masters did."""
-        self._fail_diverged_members()
-        if self._commit is None:
-            await self._sync_members()
-        elif any(chain.flags & CHAIN_FLUSH_MASK for chain in self._members() if not chain.volume.failed):
-            self.tid = self._commit()
-            self._has_committed = True
-        self._begin()
+        """Make all changes durable under one new tid. Raises UnavailableError if too few masters did.
 
-    async def _sync_members(self) -> None:
-        """Flush and sync each member independently. This is atomic only on a single node (C08)."""
+        Each member is flushed and synced independently, so this is atomic only on a single node (C08).
+        """
         self.tid += 1
         self._chains.flush_tid = self.tid
         root = self._root
@@ -382,18 +327,18 @@ class Filesystem:
         async for slot, wrote in self._on.ask(root, sync_member, until=self._on.quorum_of(root, failed)):
             if not wrote:
                 failed.append(slot)
-        self._must_be_written(root, "perhaps not written")
+        self._must_be_written()
 
-    def _must_be_written(self, cluster: Cluster, what: str = "not written") -> None:
+    def _must_be_written(self) -> None:
         """Stop all writing and raise UnavailableError, unless a majority of the masters can write."""
-        volumes = {slot: own(chain).volume for slot, chain in cluster.members()}
+        volumes = {slot: own(chain).volume for slot, chain in self._root.members()}
         wrote = [slot for slot, volume in volumes.items() if volume.failed is None]
         if self._are_enough(wrote):
             return
         failed = "; ".join(with_name(volume.name, volume.failed) for volume in volumes.values() if volume.failed)
         for volume in volumes.values():
             volume.fail(WriteError("too few nodes could be written"))
-        raise QuorumLostError(f"{what}: {failed}")
+        raise QuorumLostError(f"perhaps not written: {failed}")
 
     # ---- snapshots
 
@@ -453,11 +398,6 @@ class Filesystem:
     @asynccontextmanager
     async def _own_write(self) -> AsyncIterator[None]:
         """Commit the enclosed change apart from all others."""
-        if self._commit is not None and not self._has_committed:
-            # Opening the session later would sync the super-root ahead of the commit.
-            self._fail_diverged_members()
-            self.tid = self._commit()
-            self._has_committed = True
         await self.flush()
         yield
         await self.flush()
@@ -540,9 +480,6 @@ class Filesystem:
             self._root.array[slot].chain = None
 
 
-async def mount(on: Runner, chains: StoredChains, label: bytes, journal: Journal | None = None) -> Filesystem:
-    """Mount a PFS on the nodes that have it and are in sync. Raises NotFoundError or UnavailableError.
-
-    journal: as for Filesystem.
-    """
-    return Filesystem(on, chains, label, *await assemble(on, chains, label), journal)
+async def mount(on: Runner, chains: StoredChains, label: bytes) -> Filesystem:
+    """Mount a PFS on the nodes that have it and are in sync. Raises NotFoundError or UnavailableError."""
+    return Filesystem(on, chains, label, *await assemble(on, chains, label))

@@ -5,7 +5,6 @@ parent, up to the PFS root and the super-root's table. None of this is reachable
 volume header, so after any failure the device still holds the tree of the last header.
 """
 
-from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.storage.device.device import DeviceError, ReadError
 from hammer2_cluster.storage.tree.block_table import BlockTable
 from hammer2_cluster.storage.tree.blockref import Entry
@@ -165,16 +164,6 @@ async def _update_parent(chain: StoredChain, tid: int) -> None:
         clear(chain, ChainFlag.UPDATE)
         volume.unlock(parent)
     volume.drop(chain)
-
-
-async def restamp(root: StoredChain, tid: int) -> None:
-    """Give the flushed version of a PFS a new tid, and leave its changes in memory. The caller locks its parent."""
-    parent = deref(root.parent)
-    await modify(parent)
-    if not parent.error:
-        table = parent.table()
-        table.insert(table.remove(deref(table.find(root.bref.key)))._replace(mirror_tid=tid))
-        root.bref.mirror_tid = tid
 
 
 async def sync(volume: Volume, tid: int) -> None:

@@ -16,7 +16,7 @@ from hammer2_cluster.storage.tree.lookup import lookup
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.vocabulary import KEY_MAX, Error, Lookup, Resolve
-from tests.support.store_kit import make, memory, put
+from tests.support.store_kit import make, memory, mounted, put
 
 SIZE = 1 << 18
 LAST_TICK = 50
@@ -136,7 +136,7 @@ def opened(turns: Turns) -> tuple[Volume, FaultyDevice]:
     """A volume with a few files, freshly opened."""
     below = memory(1)[0]
     store = make([below], radixes=[10])
-    filesystem = store.mount()
+    filesystem = mounted(store)
     for n in range(3):
         put(store, filesystem, b"f%d" % n, bytes(100))
     store.run(filesystem.flush())

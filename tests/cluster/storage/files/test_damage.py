@@ -1,21 +1,23 @@
 """Corrupt blocks, invalid images, and full or failing devices never yield wrong data."""
 
 import random
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 
 import pytest
 from hypothesis import settings
 
 from hammer2_cluster.core.errors import FilesystemError, NoSpaceError, UnavailableError
-from hammer2_cluster.core.outcomes import Fatal, deref
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.replication.local import Store
-from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.replication.session.sessions import Unwritten
+from hammer2_cluster.storage.device.device import Device
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.files.catalog import RECORDS
 from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.files.pfs import roots_of
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.flush import sync
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
 from hammer2_cluster.storage.tree.making import open_volume
@@ -24,14 +26,20 @@ from hammer2_spec.vocabulary import ChainFlag, Error, Resolve
 from tests.support.store_kit import (
     SIZE,
     Files,
+    commit,
     content_of,
+    files_in,
     make,
     memory,
+    mounted,
     problems,
     put,
     read,
     reopen,
+    running,
     small_cluster,
+    snapshotting,
+    storing,
     tree_of,
 )
 
@@ -51,7 +59,7 @@ def read_every_file(device: MemoryDevice, labels: dict[bytes, Files]) -> dict[tu
     for label, files in labels.items():
         try:
             store = reopen([device])
-            filesystem = store.mount(label)
+            filesystem = mounted(store, label)
         except (UnavailableError, BadVolumeError) as error:
             found |= dict.fromkeys(((label, name) for name in files), str(error))
             continue
@@ -125,7 +133,7 @@ def test_all_data_is_readable_with_one_corrupt_node_of_three(node: int) -> None:
         assert [bool(one.root) for n, one in enumerate(status) if n != node] == [True, True], where
         assert status[node].root or status[node].trouble, where
         assert store.snapshots() == [b"then"], where
-        assert content_of(store, store.mount()) == files, where
+        assert content_of(store, mounted(store)) == files, where
 
 
 @pytest.mark.slow
@@ -160,30 +168,28 @@ def test_image_of_garbage_is_refused(seed: int) -> None:
 @pytest.mark.slow
 def test_full_store_reports_no_space_and_loses_nothing() -> None:
     devices = memory(2, SIZE)
-    store = make(devices, radixes=[10, 12])
-    filesystem, chance, files = store.mount(), random.Random(10), Files()
+    make(devices, radixes=[10, 12])
+    chance, files = random.Random(10), Files()
     refused: list[str] = []
-    for n in range(400):
-        name, data = b"f%d" % chance.randrange(60), chance.randbytes(chance.choice([10, 700, 9000, 60_000]))
-        try:
-            put(store, filesystem, name, data)
-        except NoSpaceError as error:
-            refused.append(str(error))
-            if files and n % 3 == 0:
-                gone = chance.choice(sorted(files))
-                store.run(filesystem.remove(gone))
-                del files[gone]
-        else:
-            files[name] = data
-        if n % 5 == 0:
-            store.run(filesystem.flush())
-            assert [volume.failed for volume in store.volumes if volume is not None] == [None, None]
-    store.run(filesystem.flush())
+    with running(devices) as (engine, filesystem):
+        for n in range(400):
+            name, data = b"f%d" % chance.randrange(60), chance.randbytes(chance.choice([10, 700, 9000, 60_000]))
+            try:
+                engine.write(0, partial(filesystem.put, name, [data], len(data)))
+            except NoSpaceError as error:
+                refused.append(str(error))
+                if files and n % 3 == 0:
+                    gone = chance.choice(sorted(files))
+                    engine.write(0, partial(filesystem.remove, gone))
+                    del files[gone]
+            else:
+                files[name] = data
+            assert [deref(volume).failed for volume in engine.chains.volumes] == [None, None]
+        assert engine.read(0, partial(files_in, filesystem)) == files
     assert len(refused) > 50
     assert all("no room for" in why for why in refused)
-    assert content_of(store, filesystem) == files
     store = reopen(devices)
-    assert content_of(store, store.mount()) == files
+    assert content_of(store, mounted(store)) == files
     assert problems(devices) == []
 
 
@@ -191,7 +197,7 @@ def test_full_store_reports_no_space_and_loses_nothing() -> None:
 def test_store_that_was_full_can_be_emptied_and_filled_again() -> None:
     devices = memory(1, SIZE)
     store = make(devices)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     counts = []
     for _ in range(3):
         count = 0
@@ -214,7 +220,7 @@ def test_store_that_was_full_can_be_emptied_and_filled_again() -> None:
 def test_snapshot_holds_its_blocks_until_it_is_removed() -> None:
     devices = memory(1, SIZE)
     store = make(devices)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     assert store.volumes[0] is not None
     freemap = store.volumes[0].freemap
     store.run(filesystem.flush())
@@ -224,23 +230,29 @@ def test_snapshot_holds_its_blocks_until_it_is_removed() -> None:
     store.run(filesystem.remove(b"a"))
     store.run(filesystem.flush())
     assert with_both - 4096 <= freemap.free_bytes <= with_both + 4096
-    assert read(store, store.mount(b"s"), b"a") == bytes(range(256)) * 256
+    assert read(store, mounted(store, b"s"), b"a") == bytes(range(256)) * 256
     store.run(filesystem.remove_snapshot(b"s"))
     assert freemap.free_bytes >= with_both + 65536
     assert problems(devices) == []
 
 
+def remove_snapshot(devices: Sequence[Device | None]) -> None:
+    with running(devices) as (engine, filesystem):
+        engine.write(0, partial(filesystem.remove_snapshot, b"then"))
+        engine.write(0, partial(filesystem.drop_deleted_snapshots, [dirhash(b"then")]))
+
+
 @pytest.mark.slow
 def test_snapshot_stays_removed_although_a_lagging_node_holds_it() -> None:
     devices, _, then = small_cluster(3)
-    put(store := reopen([*devices[:2], None]), filesystem := store.mount(), b"new", b"without node 2")
-    store.run(filesystem.flush())
+    commit([*devices[:2], None], storing({b"new": b"without node 2"}))
     store = reopen(devices)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     assert [bool(why) for why in filesystem.left_out] == [False, False, True]
-    assert content_of(store, store.mount(b"then")) == then
-    store.run(filesystem.remove_snapshot(b"then"))
+    assert content_of(store, mounted(store, b"then")) == then
+    remove_snapshot([*devices[:2], None])
     store = reopen(devices)
+    assert len(store.run(roots_of(store.on, store.chains, deref(store.volumes[2])))) == 2
     assert store.snapshots() == []
     for volume in store.volumes[:2]:
         assert [root.inode.name for root in store.run(roots_of(store.on, store.chains, deref(volume)))] == [b"ROOT"]
@@ -255,7 +267,7 @@ def test_write_that_fails_at_any_moment_leaves_the_last_flush(kind: Kind) -> Non
         make([device], radixes=[10]).close()
         faulty = FaultyDevice(device)
         store = reopen([faulty])
-        filesystem = store.mount()
+        filesystem = mounted(store)
         put(store, filesystem, b"old", b"o" * 2000)
         store.run(filesystem.flush())
         faulty.faults.append(Fault(kind, after=after))
@@ -267,7 +279,7 @@ def test_write_that_fails_at_any_moment_leaves_the_last_flush(kind: Kind) -> Non
         except FilesystemError:
             failed = True
         faulty.faults.clear()
-        found = content_of(again := reopen([device]), again.mount())
+        found = content_of(again := reopen([device]), mounted(again))
         assert found[b"old"] == b"o" * 2000
         assert len(found) in ((1, 13) if failed else (13,))  # it may fail after the header is durable
         assert problems([device]) == []
@@ -276,13 +288,13 @@ def test_write_that_fails_at_any_moment_leaves_the_last_flush(kind: Kind) -> Non
 def test_transient_read_error_names_the_block() -> None:
     device = memory(1, SIZE)[0]
     store = make([device], radixes=[10])
-    put(store, filesystem := store.mount(), b"a", b"x" * 3000)
+    put(store, filesystem := mounted(store), b"a", b"x" * 3000)
     store.run(filesystem.flush())
     errors = []
     for after in range(12):
         faulty = FaultyDevice(device)
         store = reopen([faulty])
-        filesystem = store.mount()
+        filesystem = mounted(store)
         faulty.faults.append(Fault(Kind.READ_ERROR, times=1, after=after))
         try:
             assert read(store, filesystem, b"a") == b"x" * 3000
@@ -290,7 +302,7 @@ def test_transient_read_error_names_the_block() -> None:
             errors.append(str(error))
         faulty.faults.clear()
         store = reopen([device])
-        assert read(store, store.mount(), b"a") == b"x" * 3000
+        assert read(store, mounted(store), b"a") == b"x" * 3000
     assert len(errors) >= 3
     assert all("block" in error for error in errors)
 
@@ -298,7 +310,7 @@ def test_transient_read_error_names_the_block() -> None:
 def test_chain_that_cannot_be_read_or_copied_write_disables_its_node() -> None:
     """A chain that is MODIFIED but has no content cannot be flushed, so the node flushes nothing (L1395-1401)."""
     below = memory(1, SIZE)[0]
-    put(store := make([below], radixes=[10]), filesystem := store.mount(), b"a", b"x" * 3000)
+    put(store := make([below], radixes=[10]), filesystem := mounted(store), b"a", b"x" * 3000)
     store.run(filesystem.flush())
     device = FaultyDevice(below)
     store = reopen([device])
@@ -314,25 +326,20 @@ def test_chain_that_cannot_be_read_or_copied_write_disables_its_node() -> None:
     at_once(sync(volume, 99))
     assert device.count.writes == writes
     store = reopen([below])
-    assert content_of(store, store.mount()) == {b"a": b"x" * 3000}
+    assert content_of(store, mounted(store)) == {b"a": b"x" * 3000}
 
 
 def test_node_disconnect_during_a_write_loses_no_data() -> None:
     devices = [FaultyDevice(device) for device in memory(3, SIZE)]
-    store = make(devices, radixes=[10, 11, 12])
-    filesystem = store.mount()
-    put(store, filesystem, b"before", b"b" * 5000)
-    store.run(filesystem.flush())
-    devices[1].connected = False
-    try:
-        put(store, filesystem, b"after", b"a" * 5000)
-        store.run(filesystem.flush())
-    except (FilesystemError, DeviceError, Fatal) as error:
-        pytest.fail(f"two of three nodes are enough, but: {error}")
-    assert content_of(store, filesystem) == {b"before": b"b" * 5000, b"after": b"a" * 5000}
+    make(devices, radixes=[10, 11, 12])
+    with running(devices) as (engine, filesystem):
+        engine.write(0, partial(filesystem.put, b"before", [b"b" * 5000], 5000))
+        devices[1].connected = False
+        engine.write(0, partial(filesystem.put, b"after", [b"a" * 5000], 5000))
+        assert engine.read(0, partial(files_in, filesystem)) == {b"before": b"b" * 5000, b"after": b"a" * 5000}
     devices[1].connected = True
     store = reopen(devices)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     assert [bool(why) for why in filesystem.left_out] == [False, True, False]
     assert content_of(store, filesystem) == {b"before": b"b" * 5000, b"after": b"a" * 5000}
 
@@ -345,16 +352,15 @@ def test_node_that_missed_a_part_of_a_write_is_not_in_sync(kind: Kind) -> None:
     left_out = 0
     for after in range(0, 30, 1 if THOROUGH else 2):
         devices = [FaultyDevice(MemoryDevice(SIZE, device.content)) for device in below]
-        store = reopen(devices)
-        filesystem = store.mount()
-        devices[1].faults.append(Fault(kind, times=1, after=after, bit=700))
-        for name in (b"f1", b"f7", b"new"):
-            put(store, filesystem, name, b"other content" * 300)
-        store.run(filesystem.flush())
+        with running(devices) as (engine, filesystem):
+            engine.run(0, engine.clients[0].session.open)
+            devices[1].faults.append(Fault(kind, times=1, after=after, bit=700))
+            change = storing(dict.fromkeys((b"f1", b"f7", b"new"), b"other content" * 300))
+            engine.write(0, partial(change, filesystem))
         struck = not devices[1].faults[0].times
         devices[1].faults.clear()
         store = reopen(devices)
-        filesystem = store.mount()
+        filesystem = mounted(store)
         assert content_of(store, filesystem) == files | dict.fromkeys((b"f1", b"f7", b"new"), b"other content" * 300)
         assert (filesystem.left_out[0], filesystem.left_out[2]) == ("", ""), after
         trees = [tree_of(deref(volume)) for volume in store.volumes]
@@ -365,15 +371,10 @@ def test_node_that_missed_a_part_of_a_write_is_not_in_sync(kind: Kind) -> None:
     assert left_out >= 3
 
 
-def put_and_flush(store: Store, filesystem: Filesystem) -> None:
-    put(store, filesystem, b"new", b"n" * 3000)
-    store.run(filesystem.flush())
-
-
-CHANGES: dict[str, Callable[[Store, Filesystem], None]] = {
-    "put": put_and_flush,
-    "snapshot": lambda store, filesystem: store.run(filesystem.snapshot(b"s")),
-    "remove a snapshot": lambda store, filesystem: store.run(filesystem.remove_snapshot(b"then")),
+CHANGES: dict[str, Callable[[Filesystem], Awaitable[None]]] = {
+    "put": storing({b"new": b"n" * 3000}),
+    "snapshot": snapshotting(b"s"),
+    "remove a snapshot": lambda filesystem: filesystem.remove_snapshot(b"then"),
 }
 
 
@@ -396,24 +397,25 @@ def test_change_that_fails_on_a_majority_is_refused_and_rolled_back(change: str,
 
     done = [FaultyDevice(MemoryDevice(SIZE, device.content)) for device in below]
     before = seen(done)
-    CHANGES[change](store := reopen(done), store.mount())
+    commit(done, CHANGES[change])
     devices = [FaultyDevice(MemoryDevice(SIZE, device.content)) for device in below]
-    store = reopen(devices)
-    filesystem = store.mount()
-    for device in devices[:failing]:
-        device.faults.append(Fault(Kind.WRITE_ERROR, after=after))
-    refusal = ""
-    try:
-        CHANGES[change](store, filesystem)
-    except UnavailableError as error:
-        refusal = str(error)
-    assert ("not written" in refusal) == (failing > 1), refusal
-    is_done = failing == 1 or "perhaps" in refusal  # it was confirmed by the last node, after all had prepared
-    assert [bool(deref(volume).failed) for volume in store.volumes][:failing] == [True] * failing
+    refusal = None
+    with running(devices) as (engine, filesystem):
+        engine.run(0, engine.clients[0].session.open)
+        for device in devices[:failing]:
+            device.faults.append(Fault(Kind.WRITE_ERROR, after=after))
+        try:
+            engine.write(0, partial(CHANGES[change], filesystem))
+        except (UnavailableError, Unwritten) as error:
+            refusal = error
+        assert not any(map(engine.is_in_sync, range(failing)))
+    assert (refusal is not None) == (failing > 1), refusal
+    # The outcome is unknown to the client, but a last node that works has flushed the change.
+    is_done = failing == 1 or (failing == 2 and isinstance(refusal, Unwritten))
     for device in devices:
         device.faults.clear()
     assert seen(devices) == (seen(done) if is_done else before)
     if not is_done:
-        CHANGES[change](store := reopen(devices), store.mount())
+        commit(devices, CHANGES[change])
         assert seen(devices) == seen(done)
         assert problems(devices) == []

@@ -13,7 +13,7 @@ from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.promises import write_promise
 from hammer2_cluster.storage.tree.volume_header import generations
-from tests.support.store_kit import SIZE, make, memory, problems, put, small_cluster
+from tests.support.store_kit import SIZE, make, memory, mounted, problems, put, small_cluster
 
 
 def with_other_counts(device: MemoryDevice, change: Callable[[Freemap], None]) -> MemoryDevice:
@@ -63,7 +63,7 @@ def test_fsck_detects_leaks_double_use_and_wrong_counts() -> None:
 
 def test_fsck_accepts_zones_that_were_never_written() -> None:
     devices = memory(1, 3 << 24)
-    put(store := make(devices), filesystem := store.mount(), b"a", b"x" * 3000)
+    put(store := make(devices), filesystem := mounted(store), b"a", b"x" * 3000)
     store.run(filesystem.flush())
     assert problems(devices) == []
     counts = at_once(open_volume(devices[0])).freemap.counts

@@ -6,20 +6,32 @@ import pytest
 
 from hammer2_cluster.core.waiting import at_once
 from tests.support.crash_kit import THOROUGH, SharedJournal
-from tests.support.store_kit import SIZE, Files, content_of, flush_half_way, make, memory, problems, put, reopen
+from tests.support.store_kit import (
+    SIZE,
+    Files,
+    commit,
+    content_of,
+    flush_half_way,
+    make,
+    memory,
+    mounted,
+    problems,
+    put,
+    reopen,
+    storing,
+)
 
 
 def test_flush_confirmed_by_one_node_survives_its_loss() -> None:
     devices = memory(3, SIZE)
-    store = make(devices, radixes=[10, 11, 12])
-    filesystem = store.mount()
-    put(store, filesystem, b"a", b"old")
-    store.run(filesystem.flush())
+    make(devices, radixes=[10, 11, 12])
+    commit(devices, storing({b"a": b"old"}))
+    filesystem = mounted(store := reopen(devices))
     put(store, filesystem, b"a", b"new")
     at_once(store.chains.confirm(flush_half_way(store, filesystem)[0]))
     for there in (devices, [None, *devices[1:]]):
         store = reopen(there)
-        assert content_of(store, store.mount()) == {b"a": b"new"}
+        assert content_of(store, mounted(store)) == {b"a": b"new"}
 
 
 @pytest.mark.slow
@@ -28,7 +40,7 @@ def test_node_that_flushes_late_is_consistent_after_any_crash() -> None:
     make(devices, radixes=[10, 11, 12]).close()
     journal = SharedJournal(devices)
     store = reopen(journal.devices)
-    filesystem, files = store.mount(), {b"f%d" % n: bytes([n]) * 3000 for n in range(6)}
+    filesystem, files = mounted(store), {b"f%d" % n: bytes([n]) * 3000 for n in range(6)}
     for name, data in files.items():
         put(store, filesystem, name, data)
     store.chains.flush_tid = filesystem.tid + 1
@@ -42,7 +54,7 @@ def test_node_that_flushes_late_is_consistent_after_any_crash() -> None:
             images = journal.images(happened, chance)
             assert problems(images) == [], where
             store = reopen(images)
-            filesystem = store.mount()
+            filesystem = mounted(store)
             seen.add(any(filesystem.left_out))
             assert content_of(store, filesystem) == files, where
     assert seen == {True, False}
@@ -50,19 +62,17 @@ def test_node_that_flushes_late_is_consistent_after_any_crash() -> None:
 
 def test_node_that_missed_a_flush_rollback_is_excluded() -> None:
     devices = memory(3, SIZE)
-    store = make(devices, radixes=[10, 11, 12])
-    filesystem = store.mount()
-    put(store, filesystem, b"a", b"flushed")
-    store.run(filesystem.flush())
+    make(devices, radixes=[10, 11, 12])
+    commit(devices, storing({b"a": b"flushed"}))
+    filesystem = mounted(store := reopen(devices))
     put(store, filesystem, b"a", b"undone")
     flush_half_way(store, filesystem)
     store = reopen([*devices[:2], None])
-    filesystem = store.mount()
+    filesystem = mounted(store)
     assert content_of(store, filesystem) == {b"a": b"flushed"}
-    put(store, filesystem, b"a", b"instead")
-    store.run(filesystem.flush())
+    commit([*devices[:2], None], storing({b"a": b"instead"}))
     store = reopen(devices)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     assert [bool(why) for why in filesystem.left_out] == [False, False, True]
     assert content_of(store, filesystem) == {b"a": b"instead"}
 
@@ -71,7 +81,7 @@ def test_blocks_freed_by_a_prepared_generation_are_kept_until_it_is_confirmed() 
     """A crash may fall back to the previous generation, so its blocks must not be reallocated."""
     device = memory(1, SIZE)[0]
     store = make([device], radixes=[10])
-    filesystem, files = store.mount(), Files()
+    filesystem, files = mounted(store), Files()
     for n in range(8):
         files[b"f%d" % n] = bytes([n]) * 3000
         put(store, filesystem, b"f%d" % n, files[b"f%d" % n])
@@ -84,5 +94,5 @@ def test_blocks_freed_by_a_prepared_generation_are_kept_until_it_is_confirmed() 
     while (data_off := volume.freemap.allocate(10)) is not None:
         at_once(device.write(data_off & ~63, b"!" * 1024))
     again = reopen([device])
-    assert content_of(again, again.mount()) == files
+    assert content_of(again, mounted(again)) == files
     assert problems([device]) == []

@@ -22,7 +22,7 @@ from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType, ClusterFlag, Lookup, PfsType, Resolve
 from tests.support.cluster_kit import Cluster as Sessions
 from tests.support.sim_kit import World
-from tests.support.store_kit import make, memory
+from tests.support.store_kit import commit, make, memory, snapshotting
 
 Program = Callable[[World, int], Coroutine[Any, Any, None]]
 MOST = 4000
@@ -127,10 +127,8 @@ def test_locking_a_parent_while_holding_its_child_is_refused() -> None:
 @pytest.mark.slow
 def test_session_keeps_the_lock_order_with_an_indirect_block_below_the_super_root() -> None:
     memories = memory(3)
-    store = make(memories)
-    filesystem = store.mount()
-    for n in range(8):
-        store.run(filesystem.snapshot(b"%d" % n))
+    make(memories)
+    commit(memories, *(snapshotting(b"%d" % n) for n in range(8)))
     cluster = Sessions(memories=memories)
     root = cluster.failures.root(0)
     assert root.parent is not root.volume.super_root

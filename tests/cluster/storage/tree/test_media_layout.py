@@ -8,7 +8,7 @@ from typing import NamedTuple
 import pytest
 from fastcrc import crc32, crc64
 
-from tests.support.store_kit import make, memory, put
+from tests.support.store_kit import commit, make, memory, mounted, put, storing
 
 Files = dict[bytes, bytes]
 
@@ -118,14 +118,11 @@ class Reader:
 @pytest.mark.slow
 def test_documented_layout_is_enough_to_read_an_image() -> None:
     devices = memory(3, 3 << 22)
-    store = make(devices, radixes=[10, 12, 14])
-    filesystem, chance, files = store.mount(), random.Random(11), Files()
-    for n in range(60):
-        files[b"file %d" % n] = chance.randbytes(chance.choice([0, 300, 512, 513, 5000, 70_000, 300_000]))
-        put(store, filesystem, b"file %d" % n, files[b"file %d" % n])
-    store.run(filesystem.write(b"file 1", 400_000, b"far behind"))
+    make(devices, radixes=[10, 12, 14])
+    chance, sizes = random.Random(11), [0, 300, 512, 513, 5000, 70_000, 300_000]
+    files = {b"file %d" % n: chance.randbytes(chance.choice(sizes)) for n in range(60)}
+    commit(devices, storing(files), lambda filesystem: filesystem.write(b"file 1", 400_000, b"far behind"))
     files[b"file 1"] = files[b"file 1"].ljust(400_000, b"\0") + b"far behind"
-    store.run(filesystem.flush())
     readers = [Reader(bytes(device.content)) for device in devices]
     assert [(reader.version, reader.slot, reader.nodes) for reader in readers] == [(2, 0, 3), (2, 1, 3), (2, 2, 3)]
     assert (len({reader.volume for reader in readers}), len({reader.set for reader in readers})) == (3, 1)
@@ -141,7 +138,7 @@ def test_documented_layout_is_enough_to_read_an_image() -> None:
 def test_documented_layout_covers_snapshots() -> None:
     (device,) = memory(1, 1 << 20)
     store = make([device])
-    filesystem = store.mount()
+    filesystem = mounted(store)
     put(store, filesystem, b"a", b"then" * 1000)
     store.run(filesystem.snapshot(b"snap"))
     put(store, filesystem, b"a", b"now")

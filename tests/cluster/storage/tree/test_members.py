@@ -14,15 +14,25 @@ from hammer2_cluster.storage.tree.members import members_of
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generations
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_command_kit import good, run
-from tests.support.store_kit import SIZE, Ids, content_of, flush_half_way, make, memory, put, reopen
+from tests.support.store_kit import (
+    SIZE,
+    Ids,
+    commit,
+    content_of,
+    flush_half_way,
+    make,
+    memory,
+    mounted,
+    put,
+    reopen,
+    storing,
+)
 
 
 def store_with(content: bytes, nodes: int = 3, ids: Ids | None = None) -> list[MemoryDevice]:
     devices = memory(nodes, SIZE)
-    store = Store.make(devices, [PfsType.MASTER] * nodes, ids or Ids())
-    filesystem = store.mount()
-    put(store, filesystem, b"a", content)
-    store.run(filesystem.flush())
+    Store.make(devices, [PfsType.MASTER] * nodes, ids or Ids())
+    commit(devices, storing({b"a": content}))
     return devices
 
 
@@ -35,7 +45,7 @@ def another_store(nodes: int = 3) -> list[MemoryDevice]:
 
 def files_of(devices: list[MemoryDevice | None]) -> tuple[dict[bytes, bytes], list[str]]:
     store = reopen(devices)
-    return content_of(store, store.mount()), store.trouble
+    return content_of(store, mounted(store)), store.trouble
 
 
 def test_foreign_image_is_excluded_and_unchanged() -> None:
@@ -50,13 +60,9 @@ def test_foreign_image_is_excluded_and_unchanged() -> None:
 def test_foreign_image_does_not_confirm_an_interrupted_flush() -> None:
     """Although the foreign tid is higher, a generation that none of our nodes confirmed must be undone."""
     ours, theirs = store_with(b"flushed"), another_store()
-    store = reopen(theirs)
-    filesystem = store.mount()
-    for n in range(5):
-        put(store, filesystem, b"a", b"%d" % n)
-        store.run(filesystem.flush())
+    commit(theirs, *(storing({b"a": b"%d" % n}) for n in range(5)))
     store = reopen(ours)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     put(store, filesystem, b"a", b"undone")
     flush_half_way(store, filesystem)
     assert files_of([*ours, theirs[2]]) == ({b"a": b"flushed"}, ["", "", "", "it was made for another store"])
@@ -149,7 +155,7 @@ def test_unreadable_prepared_generation_is_discarded_on_open() -> None:
     """Later writes may overwrite its freemap."""
     memories = memory(1, SIZE)
     store = make(memories)
-    filesystem = store.mount()
+    filesystem = mounted(store)
     put(store, filesystem, b"a", b"confirmed")
     store.run(filesystem.flush())
     put(store, filesystem, b"a", b"prepared")
@@ -159,4 +165,4 @@ def test_unreadable_prepared_generation_is_discarded_on_open() -> None:
     at_once(open_volume(FaultyDevice(memories[0], faults=[Fault(Kind.READ_ERROR, range(where, where + 1))])))
     assert at_once(generations(memories[0])).newest.generation == prepared.generation - 1
     store = reopen(memories)
-    assert content_of(store, store.mount()) == {b"a": b"confirmed"}
+    assert content_of(store, mounted(store)) == {b"a": b"confirmed"}

@@ -11,13 +11,12 @@ from typing import Any
 
 import pytest
 
-from hammer2_cluster.replication.local import Store
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage import notes as failures
 from hammer2_cluster.store.api.storage.notes import CAUSES, FILE, UNREADABLE
 from tests.support.store_command_kit import COMMAND, good, refused, run
-from tests.support.store_kit import Ids, put
+from tests.support.store_kit import commit, storing
 from tests.support.terminal_kit import shown_on_a_terminal
 
 SAYS = {
@@ -156,12 +155,9 @@ def test_resync_copies_only_changes(store: Path) -> None:
 def test_resync_shows_progress_on_a_terminal(store: Path) -> None:
     good("fail", store, "1", "--how", "disconnect")
     devices = [FileDevice(store / f"{n}.img") for n in (0, 2)]
-    both = Store.open([devices[0], None, devices[1]], Ids())
-    filesystem = both.mount()
-    for n in range(300):
-        put(both, filesystem, b"%d" % n, b"new")
-    both.run(filesystem.flush())
-    both.close()
+    commit([devices[0], None, devices[1]], storing({b"%d" % n: b"new" for n in range(300)}))
+    for device in devices:
+        device.close()
     good("reconnect", store, "1")
     shown, printed = shown_on_a_terminal([str(COMMAND), "store", "resync", str(store)])
     assert re.search(r"node 1: not in sync: .*, [1-9]\d* blocks? copied", shown)

@@ -14,7 +14,7 @@ from hypothesis import settings
 import hammer2_cluster
 from hammer2_cluster.storage.device.file import FileDevice
 from tests.support.store_command_kit import good
-from tests.support.store_kit import content_of, problems, reopen
+from tests.support.store_kit import content_of, mounted, problems, reopen
 from tests.support.store_writer import NAMES, file_of, run_until_killed, write_files
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000
@@ -44,7 +44,7 @@ def test_nothing_acknowledged_is_lost_when_the_process_is_killed(tmp_path: Path)
         where = f"kill {kill}, after {done} flushes"
         assert problems(devices) == [], where
         store = reopen(devices)
-        filesystem = store.mount()
+        filesystem = mounted(store)
         files = content_of(store, filesystem)
         assert files in [acknowledged, acknowledged | in_progress], where
         assert sum(map(bool, filesystem.left_out)) <= 1, where
