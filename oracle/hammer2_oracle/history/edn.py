@@ -6,6 +6,7 @@ The EDN libraries on PyPI refuse parts of Clojure's output, or take ten times as
 
 import re
 import string
+from codecs import BOM_UTF8
 from collections import Counter
 from collections.abc import Iterator
 from enum import Enum
@@ -13,7 +14,7 @@ from typing import Any, Final
 
 from hammer2_oracle.history.model import DIGIT_LIMIT, NESTING_LIMIT, TOKEN_LIMIT, Opaque, literal
 from hammer2_oracle.records import reading
-from hammer2_oracle.records.reading import BYTE_ORDER_MARK, Lines, Unreadable
+from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.words import shortened
 
 CACHED_ATOMS: Final = 4096
@@ -48,7 +49,7 @@ class _Prefix(Enum):
 PREFIXES: Final = {b"#_": _Prefix.DISCARD, b"^": _Prefix.METADATA, b"#^": _Prefix.METADATA}
 _SKIPPED: Final = object()
 """A tag or quote. It does not change what its form means to a history."""
-QUOTES: Final = (b"'", b"#'", b"@", b"`", b"~", BYTE_ORDER_MARK)
+QUOTES: Final = (b"'", b"#'", b"@", b"`", b"~", BOM_UTF8)
 _TOO_LARGE: Final = 10**DIGIT_LIMIT
 
 

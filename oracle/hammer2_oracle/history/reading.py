@@ -61,7 +61,7 @@ def is_history(lines: Lines) -> bool:
 
 def _head(lines: Lines) -> bytes:
     size = 4096
-    while len(text := (head := lines.head(size)).lstrip()) < 2048 and len(head) >= size - 3 and size < LINE_LIMIT:
+    while len(text := (head := lines.head(size)).lstrip()) < 2048 and len(head) >= size and size < LINE_LIMIT:
         size *= 2
     return text
 

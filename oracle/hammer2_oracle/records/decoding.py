@@ -3,10 +3,13 @@
 ``reading.Lines`` passes each input file through this. Compression and encoding are recognized from the first bytes, so
 they also work on a pipe. Each stage is a generator with pieces of limited size, so a small file that expands enormously
 cannot exhaust the memory here.
+
+``lzma.open`` and ``bz2.open``, and libraries that call them, will not do: they take a damaged second stream, or the
+padding before it, for the end of the file.
 """
 
 import bz2
-import codecs
+import io
 import lzma
 import re
 import sys
@@ -15,6 +18,8 @@ from collections.abc import Callable, Iterator
 from itertools import chain
 from typing import Any, Final
 
+from hammer2_cluster.core.text import text_pieces
+
 if sys.version_info >= (3, 14):
     from compression import zstd
 else:
@@ -22,7 +27,6 @@ else:
 
 XZ_MEMORY_LIMIT: Final = 128 * 2**20
 """Memory that decompression may use. `xz -9` needs 65 MiB, and zstd has the same limit by default."""
-XZ_MAGIC: Final = b"\xfd7zXZ\x00"
 
 
 class DecodingError(Exception):
@@ -42,17 +46,10 @@ class _Gzip:
 
 
 COMPRESSIONS: Final[dict[str, tuple[bytes, Callable[[], Any]]]] = {
-    "xz": (XZ_MAGIC, lambda: lzma.LZMADecompressor(lzma.FORMAT_XZ, XZ_MEMORY_LIMIT)),
+    "xz": (rb"\xfd7zXZ\x00", lambda: lzma.LZMADecompressor(lzma.FORMAT_XZ, XZ_MEMORY_LIMIT)),
     "gzip": (rb"\x1f\x8b", _Gzip),
     "zstd": (rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18", zstd.ZstdDecompressor),
     "bzip2": (rb"BZh[1-9]", bz2.BZ2Decompressor),
-}
-ENCODINGS: Final = {
-    # A byte order mark, or the zero bytes of two leading ASCII characters.
-    "UTF-32LE": rb"\xff\xfe\0\0|([\t-~]\0\0\0){2}",
-    "UTF-32BE": rb"\0\0\xfe\xff|(\0\0\0[\t-~]){2}",
-    "UTF-16LE": rb"\xff\xfe|([\t-~]\0){2}",
-    "UTF-16BE": rb"\xfe\xff|(\0[\t-~]){2}",
 }
 ARCHIVES: Final = {
     "zip": rb"PK\x03\x04",
@@ -62,39 +59,40 @@ ARCHIVES: Final = {
 }
 
 
-def decoded(pieces: Iterator[bytes], size: int, *, must_be_xz: bool = False) -> Iterator[bytes]:
+def decoded(pieces: Iterator[bytes], size: int) -> Iterator[bytes]:
     """Yield the text, decompressing at most ``size`` bytes at a time. Raise DecodingError."""
-    head, pieces = _peek(pieces)
-    if name := _compression(head) or "xz" * must_be_xz:
-        head, pieces = _peek(_decompressed(name, pieces, size))
+    head = _head(pieces)
+    if name := _compression(head):
+        pieces = _decompressed(name, head, pieces, size)
+        head = _head(pieces)
         if inner := _compression(head):
             raise DecodingError(f"is compressed twice ({inner} inside {name}); decompress it once first")
     for archive, magic in ARCHIVES.items():
         if re.match(magic, head):
             raise DecodingError(f"is a {archive} archive; unpack it first")
-    if encoding := next((name for name, magic in ENCODINGS.items() if re.match(magic, head)), None):
-        pieces = _transcoded(encoding, pieces)
-    after_cr = False  # a CR LF may be split between two pieces
-    for piece in filter(None, pieces):
-        yield (piece.removeprefix(b"\n") if after_cr else piece).replace(b"\r\n", b"\n").replace(b"\r", b"\n")
-        after_cr = piece.endswith(b"\r")
+    newlines = io.IncrementalNewlineDecoder(None, translate=True)
+    try:
+        for text in text_pieces(head, pieces):
+            yield newlines.decode(text).encode(errors="surrogateescape")
+    except UnicodeDecodeError as error:
+        raise DecodingError(f"is not valid {error.encoding.upper()}: {error.reason}") from None
+    yield newlines.decode("", final=True).encode()
 
 
-def _peek(pieces: Iterator[bytes]) -> tuple[bytes, Iterator[bytes]]:
+def _head(pieces: Iterator[bytes]) -> bytes:
     head = b""
     for piece in pieces:
         head += piece
         if len(head) >= 8:
             break
-    return head, chain([head], pieces)
+    return head
 
 
 def _compression(head: bytes) -> str | None:
     return next((name for name, (magic, _) in COMPRESSIONS.items() if re.match(magic, head)), None)
 
 
-def _decompressed(name: str, source: Iterator[bytes], size: int) -> Iterator[bytes]:
-    piece = next(source)
+def _decompressed(name: str, piece: bytes, source: Iterator[bytes], size: int) -> Iterator[bytes]:
     while piece:
         decompressor = COMPRESSIONS[name][1]()
         while True:
@@ -109,11 +107,3 @@ def _decompressed(name: str, source: Iterator[bytes], size: int) -> Iterator[byt
                 raise DecodingError(f"the {name} data ends too early: the file is cut short")
         # Another stream may follow, after zero bytes.
         piece = next(filter(None, (chunk.lstrip(b"\0") for chunk in chain([decompressor.unused_data], source))), b"")
-
-
-def _transcoded(encoding: str, pieces: Iterator[bytes]) -> Iterator[bytes]:
-    try:
-        yield from map(str.encode, codecs.iterdecode(pieces, encoding))
-    except UnicodeDecodeError as error:
-        yield error.object[: error.start].decode(encoding).encode()
-        raise DecodingError(f"is not valid {encoding}: {error.reason}") from None

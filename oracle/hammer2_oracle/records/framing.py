@@ -6,6 +6,7 @@ looks like a new record.
 """
 
 import re
+from codecs import BOM_UTF8
 from collections.abc import Iterator
 from typing import Final
 
@@ -34,7 +35,7 @@ def json_texts(lines: Lines) -> Texts:
     framer = _Framer(lines)
     empty = True
     for padded in lines:
-        line = padded.strip(PADDING)
+        line = padded.removeprefix(BOM_UTF8).strip(PADDING)  # cat leaves the mark of each file that it joins
         if not (framer.parts or framer.in_array) and _is_object(line):
             empty = False
             yield lines.number, line

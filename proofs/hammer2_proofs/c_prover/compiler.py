@@ -96,11 +96,11 @@ class _Compiler:
         """Return the path of a file, or of a plain copy if no compiler could read it, as with a listing."""
         data = read(path)
         given = path.absolute()
-        if not path.is_file() or data != path.read_bytes():
+        if not path.is_file() or data != path.read_bytes().removeprefix(codecs.BOM_UTF8):
             # The directory and its parents are empty, so no include is found there by accident.
             given = self._scratch.joinpath(f"copy-{len(self._converted)}", *["_"] * MAX_PARENTS, "copy.c")
             given.parent.mkdir(parents=True)
-            given.write_bytes(_with_includes_beside(path, data.removeprefix(codecs.BOM_UTF8)))
+            given.write_bytes(_with_includes_beside(path, data))
             self._converted.append(str(path))
         self._reader.names[str(given)] = str(path)
         return str(given)

@@ -5,7 +5,7 @@ file and line for messages. A token that a compiler might read differently carri
 refuse the declaration that contains it instead of the whole file.
 """
 
-import codecs
+import io
 import re
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
@@ -14,6 +14,7 @@ from itertools import accumulate
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
+from hammer2_cluster.core.text import utf8
 from hammer2_proofs.c_prover.listings import without_numbers
 from hammer2_proofs.c_prover.program import Place, Unsupported, outside
 
@@ -161,17 +162,19 @@ def require_harmless(pragma: str, place: Place) -> None:
 
 
 def read(path: Path) -> bytes:
-    """Read C text as editors and browsers save it. A file that a compiler can read is returned unchanged."""
+    """Read C text as editors and browsers save it. A file that a compiler can read loses only its byte order mark."""
     with path.open("rb") as file:
         data = file.read(MAX_BYTES + 1)
     if len(data) > MAX_BYTES:
         raise Unsupported(str(path), f"the file is larger than {MAX_BYTES // 2**20} MiB")
-    if data[:2] in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE):
-        data = data.decode("utf-16", "replace").encode()
+    try:
+        data = utf8(data)
+    except UnicodeDecodeError as error:
+        raise Unsupported(str(path), f"expected C source, found a binary file or damaged {error.encoding}") from None
     if b"\0" in data:
         raise Unsupported(str(path), "expected C source, found a binary file")
     data = _with_plain_spaces(data)
-    return without_numbers(data.removeprefix(codecs.BOM_UTF8), str(path)) or data
+    return without_numbers(data, str(path)) or data
 
 
 def _with_plain_spaces(data: bytes) -> bytes:
@@ -188,7 +191,7 @@ def _with_plain_spaces(data: bytes) -> bytes:
 
 def decoded(data: bytes) -> str:
     """Decode C text, with uniform line ends."""
-    return re.sub(r"\r\n?", "\n", data.decode("utf-8-sig", "replace"))
+    return io.TextIOWrapper(io.BytesIO(data), "utf-8", "replace").read()
 
 
 def split(text: str, place: Place) -> Tokens:

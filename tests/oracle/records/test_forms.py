@@ -63,6 +63,14 @@ def test_truncated_compression_never_agrees(name):
     assert f"the {name} data ends too early" in place["reason"]
 
 
+@pytest.mark.parametrize("name", COMPRESSORS)
+def test_a_damaged_second_stream_is_not_the_end_of_the_file(name):
+    stream = COMPRESSORS[name](f"{LINES[0]}\n".encode())
+    found = check(stream + b"?" + stream[1:])
+    assert (found["status"], found["agreed"]) == (2, 1)
+    assert f"the {name} data cannot be read" in found["unreadable"][0]["reason"]
+
+
 @pytest.mark.parametrize("filler", [b"0,", b"0,\n"])
 @pytest.mark.parametrize("name", COMPRESSORS)
 def test_the_size_limit_applies_after_decompression(name, filler, monkeypatch):
@@ -93,6 +101,7 @@ def test_a_pretty_printed_record_is_reported_at_its_first_line():
         (b"PK\x03\x04rest", "zip archive"),
         (gzip.compress(lzma.compress(b"{}")), "compressed twice"),
         (LINES[0].encode("utf-16")[:-1], "not valid UTF-16"),
+        (f"{LINES[0]}\ud800\n".encode("utf-16-be", "surrogatepass"), "not valid UTF-16-BE"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )

@@ -191,13 +191,12 @@ def test_several_xz_streams_with_padding_are_one_file(tmp_path: Path, padding: i
     assert read(path) == ([msgspec.json.decode(changed(), type=Vector)] * 2, [])
 
 
-def test_xz_is_recognised_by_content_and_required_by_the_suffix(tmp_path: Path) -> None:
+def test_xz_is_recognised_by_content_and_not_by_the_suffix(tmp_path: Path) -> None:
     (tmp_path / "unnamed").write_bytes(lzma.compress(changed()))
-    assert len(read(tmp_path / "unnamed")[0]) == 1
     (tmp_path / "text.xz").write_bytes(changed())
-    records, (unreadable,) = read(tmp_path / "text.xz")
-    assert records == []
-    assert "xz data cannot be read" in unreadable.reason
+    assert (
+        read(tmp_path / "unnamed") == read(tmp_path / "text.xz") == ([msgspec.json.decode(changed(), type=Vector)], [])
+    )
 
 
 @pytest.mark.parametrize("end", [b"", b"\n", b"\r\n"])

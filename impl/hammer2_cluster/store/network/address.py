@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
 from hammer2_cluster.core.interruptions import ordinary
+from hammer2_cluster.core.text import utf8
 from hammer2_cluster.storage.device.file import read_small_file, sync_directory, sync_file
 
 Role = Literal["node", "client"]
@@ -116,9 +117,11 @@ def _is_key(text: bytes) -> bool:
 
 def _key(path: Path) -> bytes:
     try:
-        key = read_small_file(path, 100).removeprefix(b"\xef\xbb\xbf").strip()
+        key = utf8(read_small_file(path, 100)).strip()
     except ordinary(OSError) as error:
         raise ValueError(f"{path}: {error.strerror}") from None
+    except ordinary(UnicodeDecodeError):
+        key = b""
     if not _is_key(key):
         raise ValueError(f"{path}: is not a key; make keys with 'node keys DIR'")
     return key

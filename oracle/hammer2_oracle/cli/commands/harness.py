@@ -1,6 +1,5 @@
 """``hammer2-cluster harness``: write the code that connects a port to ``conform``."""
 
-import codecs
 import re
 import shlex
 from pathlib import Path
@@ -106,4 +105,4 @@ def _for_userland(source: Path) -> bytes:
         raise click.ClickException(str(error)) from None
     if b"hammer2_cluster_" not in text:
         raise click.ClickException(f"{source} has no function hammer2_cluster_*; name the file with the operations")
-    return _KERNEL_INCLUDE.sub(b"// ", b"\n".join([*text.removeprefix(codecs.BOM_UTF8).splitlines(), b""]))
+    return _KERNEL_INCLUDE.sub(b"// ", b"\n".join([*text.splitlines(), b""]))

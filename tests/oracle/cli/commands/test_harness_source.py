@@ -81,6 +81,12 @@ REFUSED = {
 }
 
 
+def test_utf16_that_is_cut_short_is_refused(convert):
+    result = convert(SOURCE.encode("utf-16")[:-1].decode("latin-1"), "latin-1")
+    assert (result.exit_code, result.stderr.count("\n")) == (2, 1)
+    assert "damaged utf-16" in result.stderr
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(("text", "cause"), REFUSED.values(), ids=REFUSED)
 def test_anything_else_is_refused_with_its_cause(convert, text, cause):

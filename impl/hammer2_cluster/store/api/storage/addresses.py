@@ -9,6 +9,7 @@ import msgspec
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.interruptions import ordinary
+from hammer2_cluster.core.text import utf8
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.errors import StoreError
 from hammer2_cluster.storage.device.device import DeviceError, ShortageError
@@ -35,7 +36,7 @@ class _Entry(msgspec.Struct, forbid_unknown_fields=True):
 
 def _read(path: Path) -> _Entry:
     try:
-        return msgspec.json.decode(read_small_file(path, _MAX_FILE_BYTES).decode("utf-8-sig"), type=_Entry)
+        return msgspec.json.decode(utf8(read_small_file(path, _MAX_FILE_BYTES)), type=_Entry)
     except ordinary(OSError, ValueError, msgspec.DecodeError) as error:
         raise DeviceError(f"{path}: {getattr(error, 'strerror', error)}; attach the node again") from None
 
