@@ -81,7 +81,7 @@ def history(seed):
     dice = Random(seed)
     has_links = dice.random() < 0.25
     others = {dice.choice(["slaves", "caches", "soft_masters"]): dice.choice([0, 1, 1])}
-    semantics = "original" if dice.random() < 0.15 else "repaired-2"
+    semantics = "original" if dice.random() < 0.15 else "repaired"
     steps = []
     with reference.ReferenceCluster(
         dice.choice([1, 2, 3, 3, 3, 5]), links=has_links, semantics=semantics, **others

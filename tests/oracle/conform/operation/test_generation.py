@@ -13,7 +13,7 @@ from hammer2_oracle.vectors.branches import described, every_way, reasons
 from hammer2_proofs.original.operations.probes import note_ways
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.support.isolation import in_subprocess
-from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe, parse_stored
 from hammer2_spec.vocabulary import Delete
 
 pytestmark = pytest.mark.slow
@@ -40,7 +40,7 @@ def ways_taken(semantics):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("semantics", [SEED, WITH_RESOLVE_REPAIRED, REPAIRED, REPAIRED], ids=describe)
+@pytest.mark.parametrize("semantics", [SEED, WITH_RESOLVE_REPAIRED, parse_stored("repaired"), REPAIRED], ids=describe)
 def test_the_default_cases_take_exactly_the_branches_of_legal_calls(semantics):
     every = every_way(semantics)
     of_defined, of_all = in_subprocess(lambda: ways_taken(semantics))
