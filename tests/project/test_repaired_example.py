@@ -9,6 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from hammer2_spec.original.semantics import REPAIRED, parse
 from hammer2_spec.vocabulary import Error, PfsType
 from tests.support.paths import ROOT
 
@@ -30,7 +31,7 @@ def conform(small):
 @pytest.mark.long
 def test_all_operations_agree_on_the_small_install(conform):
     status, report = conform(EXAMPLE, "--seed=1")
-    assert (status, report["semantics"], report["unchecked_operations"]) == (0, "repaired-3", [])
+    assert (status, parse(report["semantics"]), report["unchecked_operations"]) == (0, REPAIRED, [])
 
 
 @pytest.mark.slow

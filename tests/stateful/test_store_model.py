@@ -259,7 +259,7 @@ class FilesAreADictionary(RuleBasedStateMachine):
 
     @initialize(
         nodes=st.lists(NODES, min_size=1, max_size=8).filter(lambda nodes: any(n[1] == PfsType.MASTER for n in nodes)),
-        semantics=st.sampled_from([REPAIRED, REPAIRED, SLAVES_ARE_WRITTEN]),
+        semantics=st.sampled_from([REPAIRED, SLAVES_ARE_WRITTEN]),
         few=st.sampled_from([0, 3, 30]),
         seed=st.integers(0, 2**32),
     )

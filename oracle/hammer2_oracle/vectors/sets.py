@@ -147,7 +147,7 @@ def tallied(values: Iterable[object]) -> dict[str, int]:
 
 
 class _ScriptWithoutMarks(Script):
-    """Spends no pick on the state after a failed write, so that the released sets of repairs keep their runs."""
+    """Leaves no unfilled block after a failed write, because only the marks protect against that."""
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
         return answers[0] if question in AFTER_A_FAILED_WRITE else super().choose(question, answers)

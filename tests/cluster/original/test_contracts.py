@@ -144,17 +144,22 @@ def test_writing_to_a_stale_master_breaks_a_contract(operation):
 
     write(runner())
     write(runner("believed_writes"))
-    with bug(*EVERY_MEMBER_IS_WRITTEN), pytest.raises(ViolationError, match="only accepted members"):
-        write(runner())
+    with bug(*EVERY_MEMBER_IS_WRITTEN):
+        with pytest.raises(ViolationError, match=r"only accepted members|marks every node that lacks"):
+            write(runner())
+        with pytest.raises(ViolationError, match="only accepted members"):
+            write(runner("marked_nodes"))
 
 
 def test_a_late_member_does_not_excuse_writing_to_a_master_outside_a_complete_quorum():
-    on = runner()
-    cluster = locked(on, masters(5, 5, 5, 4, 5))
-    cluster.array[4].owes = 1
-    call(on, modifying.modify, cluster, 0)
-    with bug(*EVERY_MEMBER_IS_WRITTEN), pytest.raises(ViolationError, match="only accepted members"):
+    def write(on):
+        cluster = locked(on, masters(5, 5, 5, 4, 5))
+        cluster.array[4].owes = 1
         call(on, modifying.modify, cluster, 0)
+
+    write(runner())
+    with bug(*EVERY_MEMBER_IS_WRITTEN), pytest.raises(ViolationError, match="only accepted members"):
+        write(runner("marked_nodes"))
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,5 @@
 """Each rule on an operation's effect fails for a bug, and the checkers evaluate the costly ones."""
 
-import re
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import patch
@@ -63,16 +62,14 @@ def test_a_bug_breaks_its_rule(name):
     rule = name.partition(" ")[0]
     program, world, *answers = BUGS[name].check.split("; ")
     picks = list(map(int, answers))
-    is_about_marks = rule.startswith("marks.") or (rule.startswith("reference.") and re.search("mark|damaged", rule))
-    semantics = REPAIRED if is_about_marks else REPAIRED  # the older rules must still apply to the store
-    run(program, world, Script(picks), semantics)
+    run(program, world, Script(picks))
     words = rule.partition(".")[2].replace("_", " ")
     with (
         only(rule),
         BUGS[name].injected(with_contracts=True),
         pytest.raises(Violation, match=f"failed to ensure: {words}; violated after"),
     ):
-        run(program, world, Script(picks), semantics)
+        run(program, world, Script(picks))
 
 
 def test_a_void_function_of_the_original_may_return_no_error():

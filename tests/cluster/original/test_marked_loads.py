@@ -146,8 +146,8 @@ def test_the_load_waits_for_no_marked_node_of_another_version():
     assert load.delivered == [(2, False, True)]
 
 
-def test_an_older_set_of_repairs_heeds_no_mark():
-    load = InSequence({0}, REPAIRED)
+def test_without_its_repair_a_mark_is_ignored():
+    load = InSequence({0}, REPAIRED._replace(marked_nodes=False))
     load.pfs.behind.add(1)
     while load.step():
         pass

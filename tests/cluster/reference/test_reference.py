@@ -110,7 +110,7 @@ def test_closing_releases_the_locks(cluster):
     [
         (lambda _: ReferenceCluster(0), "masters must be from 1 to 8, not 0"),
         (lambda _: ReferenceCluster(5, slaves=4), "all nodes must be from 1 to 8, not 9"),
-        (lambda _: ReferenceCluster(semantics="fixed"), "expected seed, repaired"),
+        (lambda _: ReferenceCluster(semantics="fixed"), "expected original, repaired"),
         (lambda cluster: cluster.fail(-1), "node must be from 0 to 2"),
         (lambda cluster: cluster.fail("0"), "node must be an integer"),
         (lambda cluster: cluster.fail(0, during="lunch"), "during must be one of read, promise"),

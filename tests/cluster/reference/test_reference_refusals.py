@@ -48,7 +48,7 @@ def test_a_rollback_accepts_the_loss(cluster):
     assert file.state == "failed"
 
 
-@pytest.mark.parametrize("semantics", ["original", "repaired-2"])
+@pytest.mark.parametrize("semantics", ["original", "repaired"])
 @pytest.mark.parametrize("node", [0, 2])
 def test_an_edit_after_the_last_modsync_is_not_committed(semantics, node):
     with ReferenceCluster(semantics=semantics) as cluster:

@@ -170,8 +170,8 @@ def test_a_resync_that_has_stopped_halfway_lets_another_one_end():
 
 
 @pytest.mark.parametrize("links", [False, True])
-def test_under_repaired_3_a_resynchronized_node_counts_again(links):
-    with ReferenceCluster(3, slaves=1, links=links, semantics="repaired-3") as cluster:
+def test_a_resynchronized_node_counts_again(links):
+    with ReferenceCluster(3, slaves=1, links=links) as cluster:
         for node in range(3):
             cluster.fail(node)
             with cluster.lock() as file:

@@ -7,13 +7,14 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.terminal.spelling import with_spelled_command
+from hammer2_spec import Semantics
 from tests.support.optional_packages import needs_packages
 
 
 @pytest.mark.parametrize(
     ("typed", "shown", "stored"),
     [
-        (None, "original", "seed"),
+        (None, "repaired", ",".join(f"+{name}" for name in Semantics._fields)),
         ("original", "original", "seed"),
         ("seed", "seed", "seed"),
         ("original,+fresh_focus", "original,+fresh_focus", "+fresh_focus"),

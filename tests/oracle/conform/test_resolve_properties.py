@@ -50,7 +50,7 @@ def conform(*words):
     return json.loads(run("conform", "--slots", "1", "--examples", "5", "--json", *words).stdout)
 
 
-@pytest.mark.parametrize("claimed", ["repaired", "repaired-2"])
+@pytest.mark.parametrize("claimed", ["repaired", "-counted_masters"])
 def test_another_choice_among_equals_differs_but_has_every_property(claimed):
     command = port(claimed, focus="equals[-1]")
     assert conform(*command)["status"] == ExitStatus.DIFFER

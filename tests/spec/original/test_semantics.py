@@ -5,14 +5,12 @@ from hypothesis import given
 
 from hammer2_oracle.testing import semantics
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe, parse
+from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe, listed, parse, parse_stored
 
 
 def test_bases_have_no_repair_and_every_repair() -> None:
-    assert not any(parse("seed"))
-    assert parse("repaired") == Semantics(*[True] * 43), "a released set never changes"
-    assert parse("repaired-2") == Semantics(*[True] * 46)
-    assert all(parse("repaired-3"))
+    assert not any(parse("original"))
+    assert all(parse("repaired"))
 
 
 @pytest.mark.parametrize(
@@ -36,7 +34,7 @@ def test_switches_change_their_base(text: str, expected: Semantics) -> None:
         ("mended", "'mended'"),
         ("+nonsense", "'+nonsense'"),
         ("majority_tid", "'majority_tid'"),
-        ("+majority_tid,-sound_votes", "begin with seed or repaired"),
+        ("+majority_tid,-sound_votes", "begin with original or repaired"),
         ("seed,repaired", "'repaired'"),
         ("seed,,+majority_tid", "''"),
     ],
@@ -50,7 +48,7 @@ def test_invalid_semantics_error_names_the_bad_part(text: str, named: str) -> No
 @pytest.mark.slow
 @given(semantics())
 def test_what_is_described_is_read_back(chosen: Semantics) -> None:
-    assert parse(describe(chosen)) == chosen
+    assert parse(describe(chosen)) == parse(listed(chosen)) == parse_stored(listed(chosen)) == chosen
 
 
 def test_each_repair_has_exactly_one_finding() -> None:

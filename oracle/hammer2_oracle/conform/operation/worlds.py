@@ -132,7 +132,7 @@ class Answers:
 
     def choose(self, question: str, answers: Sequence[str]) -> str:
         """Return one of the answers."""
-        if question in AFTER_A_FAILED_WRITE:  # drawing a number would change the cases of the released sets
+        if question in AFTER_A_FAILED_WRITE:  # only the marks protect against a block that was never filled
             return self._random.choice(answers) if self._has_marks else answers[0]
         rate, only = self.faults
         is_faulty = self._random.random() < rate

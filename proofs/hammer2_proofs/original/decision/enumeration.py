@@ -229,8 +229,7 @@ def show(difference: Difference) -> None:
         print(f"    CPython, {name}: {verdict}")
     if verdicts["decision"] == verdicts["naive"]:
         print("    CPython decides both alike: the compiler is wrong")
-    options = ["--semantics", describe(semantics)] if semantics != SEED else []
-    print("Reproduce with: " + pasted("resolve", *options, *arguments(configuration)))
+    print("Reproduce with: " + pasted("resolve", "--semantics", describe(semantics), *arguments(configuration)))
 
 
 @click.command()

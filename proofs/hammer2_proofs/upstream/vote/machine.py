@@ -28,11 +28,15 @@ KEYS = 6
 NODES = st.integers(0, MAXCLUSTER - 1)
 
 
+def _command(case: Case) -> str:
+    return " ".join(["hammer2-cluster resolve --semantics upstream", *arguments(case)])
+
+
 class WrongAnswerError(AssertionError):
     """A case contradicts a step of repairs, or the property table."""
 
     def __init__(self, case: Case) -> None:
-        super().__init__(f"{'; '.join(problems_with(case))}: hammer2-cluster resolve {' '.join(arguments(case))}")
+        super().__init__(f"{'; '.join(problems_with(case))}: {_command(case)}")
         self.case = case
 
 
@@ -139,5 +143,5 @@ class VoteMachine(RuleBasedStateMachine):
         rest += [Event("done", slot) for slot, running in enumerate(self.state.running) if running]
         run = self.run._replace(events=(*self.run.events, *rest, *[COLLECT] * (KEYS + 1)))
         if not assumed(run):
-            raise AssertionError(f"the scan breaks the assumptions: hammer2-cluster resolve {' '.join(arguments(run))}")
+            raise AssertionError(f"the scan breaks the assumptions: {_command(run)}")
         _check(run)

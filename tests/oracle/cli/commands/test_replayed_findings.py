@@ -30,7 +30,7 @@ def test_a_replay_names_its_defect(number):
         run = RUNS[int(line) - 1] if line else None
         semantics = re.search(r"--semantics \S+", command)[0]
         by_semantics[semantics] = by_semantics.get(semantics, "") + output(command, run)
-        assert " shows" not in output(command.replace(semantics, "--semantics repaired-3"), run)
+        assert " shows" not in output(command.replace(semantics, "--semantics repaired"), run)
     assert by_semantics
     assert all(f"{number} shows" in shown for shown in by_semantics.values())
 
@@ -44,6 +44,6 @@ def test_a_replay_of_the_vote_names_its_defect(number):
 
 
 def test_another_run_under_the_name_of_a_finding_shows_no_defect():
-    shown = output("check --semantics repaired-2,-failed_lock -", RUNS[0].replace("F09", "F10"))
+    shown = output("check --semantics repaired,-failed_lock -", RUNS[0].replace("F09", "F10"))
     assert "1 agreed" in shown
     assert " shows" not in shown

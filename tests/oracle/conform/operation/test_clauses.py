@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hammer2_oracle.conform.judging import CaseResult
-from hammer2_oracle.conform.operation.by_contracts import clauses
+from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS, clauses
 from hammer2_oracle.conform.operation.by_contracts.checker import is_specified, judge_by_contracts, smallest
 from hammer2_oracle.conform.operation.by_contracts.clauses import binds_a_port, clauses_of
 from hammer2_oracle.conform.operation.by_contracts.performance import Performance
@@ -76,7 +76,7 @@ def test_a_harmful_rewrite_fails_a_directed_case(name, port):
 def test_the_directed_cases_exist_and_the_reference_passes_them(operation):
     numbers = {number for group in chosen_numbers()[operation].values() for number in group}
     assert all(any(candidate(operation, number, REPAIRED)) for number in numbers)
-    for semantics in REPAIRED, REPAIRED:
+    for semantics in WITH_CONTRACTS:
         cases = [*filter(is_specified, directed_cases(semantics, [operation]))]
         assert len(cases) > len(numbers) / 2
         for case in cases:

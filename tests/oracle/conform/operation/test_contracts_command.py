@@ -11,6 +11,7 @@ from click.testing import CliRunner
 from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but, describe, parse
 from tests.support.c_kit import edited
 from tests.support.paths import PORTS, ROOT
 from tests.support.toolchain_kit import needs
@@ -59,12 +60,12 @@ def unchecked(report):
     return [each["what"] for each in report["restrictions"] if "not checked" in each["what"]]
 
 
-@pytest.mark.parametrize("semantics", ["repaired-2", "repaired-3"])
+@pytest.mark.parametrize("semantics", [describe(all_but(*ACROSS_CALLS)), "repaired"])
 def test_the_reference_passes_and_the_pass_names_its_missing_notices(semantics):
     report = conform(CONTRACTS, port=(*REFERENCE, semantics))
     assert (report["status"], report["unchecked_operations"]) == (0, [])
     assert len(unchecked(report)) == 3
-    assert bool(report["known_defects"]) == (semantics == "repaired-2")
+    assert bool(report["known_defects"]) == (semantics != "repaired")
 
 
 @pytest.mark.parametrize("options", [[], [CONTRACTS]], ids=["exact", "contracts"])
@@ -128,7 +129,7 @@ def test_leaving_out_a_notice_fixes_nothing(options):
 def test_inference_blames_no_repair_that_the_port_has():
     build("H2O_SNAPSHOT", *NO_HASH)
     report = conform("--semantics=auto")
-    assert (report["semantics"], report["matches"]) == ("repaired-3", False)
+    assert (parse(report["semantics"]), report["matches"]) == (REPAIRED, False)
 
 
 @pytest.mark.long
@@ -141,7 +142,7 @@ def test_inference_does_not_blame_the_repair_whose_needless_calls_are_left_out()
         path = Path("mine", f"{file}.py")
         path.write_text(edited(path.read_text(), old, new))
     report = conform("--semantics=auto", "--examples=0", port=(sys.executable, "mine/port.py"))
-    assert (report["semantics"], report["matches"]) == ("repaired-3", False)
+    assert (parse(report["semantics"]), report["matches"]) == (REPAIRED, False)
 
 
 def test_a_port_that_calls_without_end_fails():
@@ -149,6 +150,6 @@ def test_a_port_that_calls_without_end_fails():
         CONTRACTS,
         "--programs=36",
         "--examples=0",
-        port=(*REFERENCE, "repaired-3", "repaired-3", "forever", "load_async"),
+        port=(*REFERENCE, "repaired", "repaired", "forever", "load_async"),
     )
     assert (report["status"], [saved["field"] for saved in report["divergences"]]) == (1, ["an operation ends"])

@@ -1,4 +1,4 @@
-"""The default cases of repaired-3 fail the plain port if any part of the four repairs of that set is wrong."""
+"""The default cases fail the plain port if any part of the repairs of F47 to F50 is wrong."""
 
 import importlib
 
