@@ -16,7 +16,7 @@ from hammer2_cluster.reference.targets import check_key_is_free, is_in_a_wrong_s
 from hammer2_cluster.reference.transaction import Transaction, WouldBlockError
 from hammer2_cluster.storage.tree.deletion import destroy
 from hammer2_cluster.storage.tree.inode_data import is_direct
-from hammer2_spec.original.cluster_rules import is_locked
+from hammer2_spec.original.cluster_rules import is_locked, is_same_pfs
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Resolve
 
 _MAKING_WRITABLE: Final = (
@@ -63,6 +63,9 @@ async def run(transaction: Transaction, operation: Callable[..., Any], bound: in
     if result and operation in (operations.wdata, operations.modify_ip):
         transaction.edits.show_in(result)
     if operation is operations.from_chain and not is_in_a_wrong_slot(result):
+        own_pfs = deref(transaction.cluster).pmp
+        if is_same_pfs(result.pmp, own_pfs):  # chains are shared, so theirs lacks this client's marks
+            result.pmp = own_pfs
         # It takes over a lock, and the cluster that has supplied the chain keeps its own.
         await on.tell(result, lambda _: on.chains.lock(arguments["chain"], Resolve.NEVER | Resolve.SHARED))
     if operation is operations.parent:

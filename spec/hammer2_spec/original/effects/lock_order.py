@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator
 
 from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, owner_of
+from hammer2_spec.original.cluster_rules import ChainView, ClusterView, is_same_pfs, owner_of
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag
 
@@ -40,8 +40,8 @@ def key_after(element: ChainView) -> int:
 def _path_of(chain: ChainView) -> object:
     """Return a name that the copies of an element share. A block table stands for its directory."""
     chain = owner_of(chain)
-    if chain.parent is not None and owner_of(chain.parent).pmp is not chain.pmp:
-        return chain.pmp  # the root of a PFS has another key on each node
+    if chain.parent is not None and not is_same_pfs(owner_of(chain.parent).pmp, chain.pmp):
+        return chain.pmp and chain.pmp.id  # the root of a PFS has another key on each node
     return chain.parent and _path_of(chain.parent), chain.bref.key, chain.bref.keybits
 
 
