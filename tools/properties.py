@@ -116,7 +116,7 @@ def pages() -> dict[Path, str]:
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
         r"\d+(?= further properties\]\(docs/reference/properties)": len(votes_properties.PROPERTIES),
         r"[\d,]+(?=\srecorded\scalls)": f"{ORIGINAL_RECORDINGS:,}",
-        r"\d+(?= defects\]\(docs/reference/findings/)": len(FINDINGS),
+        r"\d+(?= defects\]\(docs/reference/findings/)": sum(not finding.corrects for finding in FINDINGS.values()),
     }
     readme = ROOT / "README.md"
     vote = PAGE.with_name("vote-findings.md")
