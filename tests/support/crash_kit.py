@@ -6,18 +6,11 @@ from collections.abc import Sequence
 from hypothesis import settings
 
 from hammer2_cluster import Cluster
-from hammer2_cluster.storage.device.crash import (
-    JournalingDevice,
-    Sync,
-    Write,
-    apply,
-    cut,
-    random_losses,
-    whole,
-)
+from hammer2_cluster.storage.device.crash import Sync, Write, apply, random_losses, whole
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
+from tests.support.journal import JournalingDevice, cut
 from tests.support.store_kit import SIZE, Files, content_of, mounted, problems, reopen
 
 THOROUGH = settings.default is not None and settings.default.max_examples > 1000

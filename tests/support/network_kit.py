@@ -16,8 +16,8 @@ from hammer2_cluster.store.network import sockets
 from hammer2_cluster.store.network.address import Address, load_keys
 from hammer2_cluster.store.network.node import ServedNode
 from hammer2_cluster.store.network.remote import RemoteNode
-from hammer2_cluster.store.network.simulated import SimulatedLink
 from tests.support.clock_kit import CLOCK
+from tests.support.simulated_link import SimulatedLink
 
 LOOPBACK = Address("127.0.0.1", 0)
 

@@ -1,13 +1,13 @@
 """Random walks through the protocol: legal traces of any length, from a seed.
 
 ``Rules`` holds the protocol's actions for one cluster. An ``Index`` is the arguments of an action, such as a client and
-a node. A port's trace may omit actions, indices and fields, which ``with_gaps`` imitates.
+a node.
 """
 
 from collections import Counter
 from collections.abc import Iterator
 from random import Random
-from typing import Any, Final
+from typing import Final
 
 from hammer2_oracle.protocol.following import Index, Rules
 from hammer2_oracle.protocol.record import Event
@@ -46,12 +46,3 @@ def event(rules: Rules, before: State, action: str, index: Index, after: State) 
     fields = rules.all_fields
     changed = [field for field in fields if field.of(before) != field.of(after)]
     return Event(action, list(index), {field.path: field.write(rules.setup, after) for field in changed})
-
-
-def with_gaps(event: Event, random: Random, *, action: float, index: float, field: float) -> Event:
-    """Drop an event's action, indices and fields with the given probabilities."""
-    seen: dict[str, Any] = {path: value for path, value in event.seen.items() if random.random() >= field}
-    if random.random() < action:
-        return Event(seen=seen)
-    indices: list[int | None] = [None if random.random() < index else i for i in event.index or ()]
-    return Event(event.action, indices, seen)

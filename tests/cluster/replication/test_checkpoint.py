@@ -17,7 +17,7 @@ from hammer2_cluster.replication.disks.comparison import differences, files_on
 from hammer2_cluster.replication.failure.failures import ROOT
 from hammer2_cluster.replication.resynchronization.checkpoint import NAME
 from hammer2_cluster.replication.resynchronization.resync import CHECKPOINT_EVERY
-from hammer2_cluster.storage.device.crash import JournalingDevice, Sync, Write, apply, cut, random_losses, whole
+from hammer2_cluster.storage.device.crash import Sync, Write, apply, random_losses, whole
 from hammer2_cluster.storage.device.device import Device
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.memory import MemoryDevice
@@ -29,6 +29,7 @@ from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume import Volume, entries_in
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from tests.support.cluster_kit import Cluster, equal_nodes, nothing, tids_below
+from tests.support.journal import JournalingDevice, cut
 from tests.support.sim_kit import by_seed
 from tests.support.store_kit import Tree, commit, make, memory, mounted, problems, reopen, storing, tree_of
 from tests.support.store_writer import resynchronize

@@ -2,17 +2,17 @@
 
 import pytest
 
-from hammer2_proofs.engines.explorer import reference
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.store.locking import model_without
 from hammer2_proofs.store.stateful.programs import Program
 from hammer2_spec.store import locking
+from tests.support import naive_search
 
 
 @pytest.mark.long
 def test_the_compiled_search_agrees_with_plain_python():
     model = model_without(masters=1, slaves=1)
-    compiled, plain = search(model), reference.explore(model)
+    compiled, plain = search(model), naive_search.explore(model)
     assert (compiled.states, compiled.transitions, compiled.broken) == (plain.states, plain.transitions, {})
 
 

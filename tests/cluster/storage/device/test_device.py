@@ -12,17 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hammer2_cluster.core.waiting import NeverWaits, WouldWaitError, at_once
-from hammer2_cluster.storage.device.crash import (
-    JournalingDevice,
-    Sync,
-    Torn,
-    Write,
-    all_losses,
-    apply,
-    cut,
-    random_losses,
-    whole,
-)
+from hammer2_cluster.storage.device.crash import Sync, Torn, Write, apply, random_losses, whole
 from hammer2_cluster.storage.device.device import (
     BusyError,
     Device,
@@ -36,6 +26,7 @@ from hammer2_cluster.storage.device.device import (
 from hammer2_cluster.storage.device.faults import EVERYWHERE, Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.memory import MemoryDevice
+from tests.support.journal import JournalingDevice, all_losses, cut
 from tests.support.nfs import lock_as_on_nfs
 from tests.support.waiting import DEADLINE_SECONDS
 

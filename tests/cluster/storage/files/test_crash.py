@@ -12,23 +12,14 @@ import hammer2_cluster
 from hammer2_cluster.core.errors import NoSpaceError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.storage.device.crash import (
-    JournalingDevice,
-    Loss,
-    Sync,
-    Write,
-    all_losses,
-    apply,
-    cut,
-    random_losses,
-    whole,
-)
+from hammer2_cluster.storage.device.crash import Loss, Sync, Write, apply, random_losses, whole
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.files.pfs import roots_of
 from hammer2_cluster.storage.tree.layout import HEADER_COUNT, header_offset
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume_header import generations
 from tests.support.crash_kit import THOROUGH, SharedJournal, checked, connected, files_of
+from tests.support.journal import JournalingDevice, all_losses, cut
 from tests.support.store_kit import SIZE, Files, make, memory, problems, reopen
 
 SUBSETS_UP_TO = 6 if THOROUGH else 4

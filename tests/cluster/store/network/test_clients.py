@@ -13,10 +13,10 @@ from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.store.network.locks import NodeLocks
 from hammer2_cluster.store.network.node import ServedNode
 from hammer2_cluster.store.network.remote import RemoteNode
-from hammer2_cluster.store.network.simulated import SimulatedLink
 from hammer2_oracle.history import History, check_history
 from tests.support.network_kit import Network, serving
 from tests.support.sim_kit import devices_with
+from tests.support.simulated_link import SimulatedLink
 from tests.support.waiting import wait_until
 
 

@@ -13,12 +13,11 @@ import llvmlite.binding as llvm
 import numpy as np
 import pytest
 
-from hammer2_proofs.engines.explorer import compiler, machine, progress, reference
+from hammer2_proofs.engines.explorer import compiler, machine, progress
 from hammer2_proofs.engines.explorer import search as searching
 from hammer2_proofs.engines.explorer.generate import FIRST, SECOND, SEED, Kernels, mix, pack_text
 from hammer2_proofs.engines.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.engines.explorer.machine_code import emitting, expressions, language, statements
-from hammer2_proofs.engines.explorer.reference import Reference
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.engines.explorer.trace import trace_to
@@ -40,6 +39,8 @@ from hammer2_spec.replication.protocol.state import (
 )
 from hammer2_spec.transition_system import Action, Model, StepInvariant, name_in_words, replaced
 from tests.proofs.replication.protocol.test_tree_resync import end_pass_without_a_flush, lose_source_after_a_later_write
+from tests.support import naive_search
+from tests.support.naive_search import Reference
 
 MEMORY = 2**28
 WALKS, WALK = 20, 30
@@ -59,7 +60,7 @@ def agreed(
     found = search(
         model, symmetry=symmetry, workers=workers, depth=depth, kernels=kernels, keep_going=True, memory=MEMORY, few=0
     )
-    expected = reference.explore(model, symmetry=symmetry, depth=depth)
+    expected = naive_search.explore(model, symmetry=symmetry, depth=depth)
     assert (found.states, found.transitions, found.depth) == (expected.states, expected.transitions, expected.depth)
     assert (found.hash, found.outside, found.actions) == (expected.hash, expected.outside, expected.actions)
     assert {name: len(trace.steps) for name, trace in traces(found).items()} == expected.broken
@@ -259,7 +260,7 @@ def compare_random_states(name: str) -> tuple[frozenset[str], frozenset[str]]:
             with pytest.raises(FieldOverflow):
                 search(one, depth=1, kernels=kernels, memory=MEMORY)
             with pytest.raises(FieldOverflow):
-                reference.explore(one, depth=1)
+                naive_search.explore(one, depth=1)
             continue
         broken.update(expected.broken)
         reached.update(witness for witness, depth in expected.reached.items() if depth is not None)

@@ -16,7 +16,7 @@ from click.testing import CliRunner
 
 from hammer2_cluster.core.program import program
 from hammer2_oracle.cli.commands.explore import explore
-from hammer2_proofs.engines.explorer import calibration, machine, progress, reference
+from hammer2_proofs.engines.explorer import calibration, machine, progress
 from hammer2_proofs.engines.explorer.dialect.terms import NotInDialect
 from hammer2_proofs.engines.explorer.generate import Kernels
 from hammer2_proofs.engines.explorer.itf import export
@@ -26,6 +26,7 @@ from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import Found, Progress, search
 from hammer2_proofs.replication.protocol.models import build
 from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced
+from tests.support import naive_search
 from tests.support.toolchain_kit import needs_a_memory_limit
 
 SIX_STEPS = ["Lock", "Begin", "ModifyNode(0)", "Commit", "Unlock", "Disconnect(0)"]
@@ -78,7 +79,7 @@ def test_injected_bug_is_found_in_six_steps(workers: int, symmetry: bool) -> Non
 def test_compiled_search_agrees_with_the_reference(bounds: tuple[int, int, int, bool], symmetry: bool) -> None:
     masters, slaves, tids, bug = bounds
     model = calibration.model(masters, slaves, tids, bug=bug)
-    found, expected = search(model, symmetry=symmetry, keep_going=True), reference.explore(model, symmetry=symmetry)
+    found, expected = search(model, symmetry=symmetry, keep_going=True), naive_search.explore(model, symmetry=symmetry)
     assert (found.states, found.transitions, found.depth) == (expected.states, expected.transitions, expected.depth)
     assert (found.hash, found.actions) == (expected.hash, expected.actions)
     assert {name: len(trace.steps) for name, trace in traces(found).items()} == expected.broken

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from hammer2_proofs.engines.explorer import reference
 from hammer2_proofs.engines.explorer.layout import Layout, alike_keys
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.report import traces
@@ -31,6 +30,7 @@ from hammer2_spec.replication.protocol.state import (
     sequence_of,
 )
 from hammer2_spec.transition_system import Model, replaced
+from tests.support import naive_search
 
 MEDIA = "every intact majority has all acknowledged writes"
 READ = "hard reads return all acknowledged writes"
@@ -157,7 +157,7 @@ SCENARIOS: dict[str, dict[str, object]] = {
 def test_compiled_and_plain_protocol_agree_in_every_scenario(scenario: str) -> None:
     values: dict[str, object] = {"views": (0b11,), "faults": 1, **SCENARIOS[scenario]}
     bounds = setup(masters=2, writes=1, elections=1, losses=0, **values)  # type: ignore[arg-type]  # the bounds of a test
-    found, expected = search(protocol(bounds), few=0), reference.explore(protocol(bounds))
+    found, expected = search(protocol(bounds), few=0), naive_search.explore(protocol(bounds))
     assert (found.states, found.hash, found.actions) == (expected.states, expected.hash, expected.actions)
     assert not found.broken
     assert not found.stepped
@@ -189,7 +189,7 @@ def test_symmetry_reduction_keeps_one_state_per_node_permutation(
     model = protocol(setup(masters=masters, views=((1 << nodes) - 1,), **values), slaves)
     layout = Layout(model)
     alike = alike_keys(model, layout)
-    together, apart = reference.explore(model, symmetry=True), reference.explore(model)
+    together, apart = naive_search.explore(model, symmetry=True), naive_search.explore(model)
     assert together.states == len({layout.pack(state, alike) for state in reachable(model)}) < apart.states
     assert (together.depth, together.broken, together.reached) == (apart.depth, apart.broken, apart.reached)
 
@@ -239,7 +239,7 @@ def test_compiled_and_plain_protocol_agree(symmetry: bool, rank_tids: bool) -> N
     bounds = setup(masters=2, views=(0b11,), writes=1, elections=1, faults=1, rank_tids=rank_tids)
     found, expected = (
         search(protocol(bounds), symmetry=symmetry, few=0),
-        reference.explore(protocol(bounds), symmetry=symmetry),
+        naive_search.explore(protocol(bounds), symmetry=symmetry),
     )
     assert (found.states, found.transitions, found.depth) == (expected.states, expected.transitions, expected.depth)
     assert (found.hash, found.actions) == (expected.hash, expected.actions)

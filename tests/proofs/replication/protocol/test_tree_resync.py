@@ -5,7 +5,6 @@ from dataclasses import replace
 
 import pytest
 
-from hammer2_proofs.engines.explorer import reference
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search
@@ -13,6 +12,7 @@ from hammer2_proofs.replication.protocol.models import build
 from hammer2_spec.replication.protocol.tree import MECHANISMS, Tree, TreeSetup, certified
 from hammer2_spec.replication.protocol.tree_model import DESCRIPTIONS
 from hammer2_spec.transition_system import Model
+from tests.support import naive_search
 
 WHOLE = "an unmarked root has one complete version"
 CERTIFIED = "certified subtrees are complete"
@@ -64,7 +64,7 @@ def test_losing_a_write_after_the_snapshot_is_detected_with_three_tids() -> None
 
 @pytest.mark.long
 def test_compiled_and_plain_tree_agree() -> None:
-    found, expected = search(tree(1), few=0), reference.explore(tree(1))
+    found, expected = search(tree(1), few=0), naive_search.explore(tree(1))
     assert (found.states, found.hash, found.actions) == (expected.states, expected.hash, expected.actions)
     assert (found.states, found.depth) == (4_333, 23)
 

@@ -106,7 +106,7 @@ class World:
         self.soft_node: Final = self.nodes[-1] if disks == "laptop" and slaves else None
         self.thresholds: Final = draw_thresholds(rng)
         if disks == "zoned":
-            self.thresholds["store.tree.freemap.FIRST_UNIT"] = _LAST_UNITS_OF_A_ZONE
+            self.thresholds["storage.tree.freemap.FIRST_UNIT"] = _LAST_UNITS_OF_A_ZONE
         is_crowded = rng.random() < 0.25
         if disks == "aged":
             contents = first_contents(crowded=False) | records()

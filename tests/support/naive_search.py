@@ -69,7 +69,7 @@ def explore(
     return result
 
 
-def _normal(model: Model[Any, Any], state: Any) -> Any:  # noqa: ANN401  # a state of any model
+def _normal(model: Model[Any, Any], state: Any) -> Any:
     """Return the normal form of a state, or None if it is outside the model's bounds."""
     return state if model.normalize is None else model.normalize(model.setup, state)
 
@@ -86,7 +86,7 @@ def _fresh(
     return fresh
 
 
-def _check_state(model: Model[Any, Any], result: Reference, state: Any) -> None:  # noqa: ANN401  # a state of any model
+def _check_state(model: Model[Any, Any], result: Reference, state: Any) -> None:
     for invariant in model.invariants:
         if not invariant(model.setup, state):
             result.broken.setdefault(name_in_words(invariant), result.depth)
@@ -95,7 +95,7 @@ def _check_state(model: Model[Any, Any], result: Reference, state: Any) -> None:
             result.reached[name_in_words(witness)] = result.depth
 
 
-def _successors(model: Model[Any, Any], result: Reference, state: Any) -> list[Any]:  # noqa: ANN401  # a state of any model
+def _successors(model: Model[Any, Any], result: Reference, state: Any) -> list[Any]:
     found = []
     for action in model.actions:
         for index in indices(model, action.over):
