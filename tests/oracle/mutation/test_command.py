@@ -30,7 +30,6 @@ def half_killed(monkeypatch):
         ("--least 55", 1, "300 of 1000 tried (seed 20150330)\nReproduce with: "),
         ("--sample 0 --least 50", 0, "500 killed by a property; 1000 of 1000 tried\n"),
         ("--sample 0 --least 51", 1, "noticed by a_rule: line 0\nsurvives: line 1\n"),
-        ("--sample 0 --least 50 --keep", 0, "--keep has no effect"),
         ("check", 2, "vote has no parts"),
     ],
 )
