@@ -2,7 +2,8 @@
 
 import msgspec
 
-from hammer2_oracle.operations.counterexamples import STORED, evidence
+from hammer2_oracle.operations.counterexamples import evidence
+from hammer2_oracle.operations.kind import STORED
 from hammer2_spec.original.semantics import RESOLVE_REPAIRS, Semantics
 
 

@@ -18,14 +18,8 @@ from hammer2_cluster.core.program import from_here, pasted, python
 from hammer2_oracle.findings.advice import index_of_step, when_to_apply
 from hammer2_oracle.findings.entry import WIDTH, Again, Block, Entry, Kind, Section, Shared, efforts
 from hammer2_oracle.findings.sections import affected_properties, introduction, links, reproduction
-from hammer2_oracle.operations.counterexamples import (
-    MAX_BAD,
-    STORED,
-    cases_for,
-    evidence,
-    extent_of,
-)
-from hammer2_oracle.operations.kind import decode, draw_before
+from hammer2_oracle.operations.counterexamples import MAX_BAD, cases_for, evidence, extent_of
+from hammer2_oracle.operations.kind import STORED, decode, draw_before
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_proofs.original.decision.examples import Example, drawn, judge

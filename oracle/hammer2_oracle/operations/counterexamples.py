@@ -7,7 +7,6 @@ the chain layer, faults included. With them the run is repeated, and recorded as
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from hammer2_oracle.operations import kind
 from hammer2_oracle.operations.record import Trace
 from hammer2_oracle.operations.recorder import record_case
 from hammer2_oracle.terminal.words import counted
@@ -17,8 +16,6 @@ from hammer2_proofs.original.operations.search import Case, Counterexample, Cove
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import ACROSS_CALLS, all_but
 
-STORED: Final = kind.STORED
-"""One trace for each repair, recorded with all other repairs in force."""
 MAX_BAD: Final = 2
 """The maximum number of injected faults."""
 _STEP_OF_THE_TITLE: Final = {

@@ -74,11 +74,11 @@ def draw(trace: Trace, differences: Sequence[Difference]) -> list[str]:
             continue
         op = type(trace.steps[step]).__struct_config__.tag
         lines += [f"trace {trace.id}, step {step} ({op}), before it:", *draw_before(trace, step)]
-        lines.append(f"{field}: expected {in_words(expected)}, got {in_words(got)}")
+        lines.append(f"{field}: expected {in_json(expected)}, got {in_json(got)}")
     return lines
 
 
-def in_words(value: Any) -> str:  # noqa: ANN401 - any JSON
+def in_json(value: Any) -> str:  # noqa: ANN401 - any JSON
     """Format a trace value."""
     return "nothing" if value is None else msgspec.json.encode(value).decode()
 

@@ -36,10 +36,10 @@ def cpu_limit(seconds: float, error: Callable[[str], BaseException] | None = Tim
         signal.signal(signal.SIGPROF, handler)
 
 
-def restart_cpu_limit(extra_seconds: float = 0) -> None:
+def restart_cpu_limit() -> None:
     """Give the innermost limit, if there is one, its full time again."""
     if _active:
-        signal.setitimer(signal.ITIMER_PROF, _active[-1] + extra_seconds, min(_active[-1], _REPEAT_SECONDS))
+        signal.setitimer(signal.ITIMER_PROF, _active[-1], min(_active[-1], _REPEAT_SECONDS))
         _expired.clear()
 
 

@@ -7,11 +7,12 @@ import pytest
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks.comparison import Difference, differences, files_on
 from hammer2_cluster.replication.engine import Engine
-from hammer2_cluster.replication.local import LABEL, Store
+from hammer2_cluster.replication.local import Store
 from hammer2_cluster.replication.state.numbering import zero_sequence
 from hammer2_cluster.storage.device.device import Device
 from hammer2_cluster.storage.device.faults import FaultyDevice
 from hammer2_cluster.storage.device.file import FileDevice
+from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.store_command_kit import run

@@ -11,14 +11,13 @@ import pytest
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.original import life_cycle
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_cluster.replication.local import LABEL
 from hammer2_cluster.runners import threaded
 from hammer2_cluster.runners.node import QUEUE_LIMIT, Errand, Node
 from hammer2_cluster.runners.nodes import Gone
 from hammer2_cluster.runners.threaded import Threads
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.files.filesystem import Filesystem
-from hammer2_cluster.storage.files.pfs import assemble
+from hammer2_cluster.storage.files.pfs import LABEL, assemble
 from hammer2_spec.original.semantics import REPAIRED
 from tests.support.sim_kit import FILES, BusyDevice, devices_with, open_on, read_all
 from tests.support.store_kit import problems, tree_of

@@ -176,7 +176,7 @@ class Member(ABC):
     def _open(self, mount: Mount) -> tuple[Volume, SoftView]:
         async def open_with_own_roots() -> Volume:
             volume = await mount()
-            if not await writing.keep_released_writes(volume):
+            if not await writing.detach_live_tree_writes(volume):
                 return volume
             await flush.sync_beside(volume)
             return await mount()
@@ -271,7 +271,7 @@ class Member(ABC):
             with self._mounting() as mount:
                 volume, view = self._open(mount)
                 batch = view.open_batch
-                writing.free_released_writes(volume, view)
+                writing.free_writes_of_parentless_batches(volume, view)
                 if batch is not None:
                     at_once(writing.seal(volume, batch))
                 return view.ids, batch is not None

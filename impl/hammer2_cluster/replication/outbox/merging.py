@@ -89,7 +89,7 @@ async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | 
         has_lost_batch = any(batch.id == LOST_ID for batch in later)
         plan = await _plan(version, source, writes, is_restored=is_restored, has_lost_batch=has_lost_batch)
         for batch in sealed[merged:]:
-            plan.conflicts.extend(await _released_removals(version, source, batch))
+            plan.conflicts.extend(await _unrecorded_removals(version, source, batch))
     for name, old_key, write in plan.steps.values():
         if old_key is not None:  # a put would have to read the inode, which may be damaged on some masters
             await filesystem.replace_entry(old_key)
@@ -200,7 +200,7 @@ async def _replace_stamps(writes: list[_SoftWrite], version: Flushed, file: Copi
             writes[position] = write._replace(rule_input=Write(digest, content))
 
 
-async def _released_removals(version: Flushed, source: SoftView, batch: Batch) -> list[Conflict]:
+async def _unrecorded_removals(version: Flushed, source: SoftView, batch: Batch) -> list[Conflict]:
     """Return the removals of a release up to 0.5.0. It kept no record of the removed content, so none is applied."""
     if not batch.followed_tid:
         return []

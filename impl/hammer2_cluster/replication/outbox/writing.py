@@ -95,7 +95,7 @@ async def _add_root(volume: Volume, key: int, inode: InodeData, tid: int, block:
         volume.unlock(chain)
 
 
-async def keep_released_writes(volume: Volume) -> bool:
+async def detach_live_tree_writes(volume: Volume) -> bool:
     """Give a live tree with soft writes a root of its own in memory, and return whether it needed one.
 
     Call it before anything replaces that tree. The two roots share all blocks. Raises DeviceError, UnavailableError.
@@ -203,7 +203,7 @@ def _superseded(inode: InodeData, digest: bytes) -> InodeData:
     return replace(inode, type=SUPERSEDED, op_flags=OpFlag.DIRECTDATA, size=0, pfs_fsid=digest)
 
 
-def free_released_writes(volume: Volume, view: SoftView) -> None:
+def free_writes_of_parentless_batches(volume: Volume, view: SoftView) -> None:
     """Free the replaced writes that 0.6.0 has kept, so that the node can follow. Raises DeviceError, Unwritten."""
     next_bases: dict[bytes, bytes] = {}
     for batch in reversed(view.batches) if any(batch.parent is None for batch in view.batches[:-1]) else ():

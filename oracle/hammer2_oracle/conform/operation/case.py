@@ -68,7 +68,7 @@ class ModelledCase(OperationCase):
 
     @classmethod
     def of(cls, case: OperationCase, layer: ChainLayerState) -> Self:
-        """Add the model's state to a case, which stays the released tuple of three."""
+        """Add the model's state to a case, which stays a tuple of three."""
         modelled = cls(*case)
         modelled.layer = layer
         return modelled

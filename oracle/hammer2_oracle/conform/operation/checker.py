@@ -30,7 +30,7 @@ from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, Message, OperationQuestion
 from hammer2_oracle.decision.missing_repairs import missing_repairs
 from hammer2_oracle.operations import record as records
-from hammer2_oracle.operations.kind import in_words
+from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.picture import flag_names
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.original.semantics import Semantics
@@ -170,9 +170,6 @@ def value_of(path: str, value: object, calls: Sequence[records.AnyCall]) -> str:
 def _with_flag_names(owner: str, field: str, value: object) -> str:
     names = flag_names(owner, field, value) if isinstance(value, int) and value > 0 else []
     return " ".join([in_json(value), *names])
-
-
-in_json: Final = in_words
 
 
 SAID: Final = {said: call for call, said in ASKED.items()}

@@ -32,8 +32,7 @@ from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import AskedCall, Done, GivenWorld, OperationQuestion
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.operations import record as records
-from hammer2_oracle.operations.counterexamples import STORED
-from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.kind import STORED, decode
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
 from hammer2_spec.original.semantics import BASES, REPAIRED, SEED, Semantics, repairs_of

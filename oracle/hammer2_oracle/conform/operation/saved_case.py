@@ -14,9 +14,10 @@ from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS
 from hammer2_oracle.conform.operation.by_contracts.checker import is_specified
 from hammer2_oracle.conform.operation.by_contracts.performance import Performance
 from hammer2_oracle.conform.operation.case import ModelledCase, OperationCase, validate, world_of
-from hammer2_oracle.conform.operation.checker import Below, compare_reply, in_json
+from hammer2_oracle.conform.operation.checker import Below, compare_reply
 from hammer2_oracle.conform.operation.hypotheses import predicted_reply
 from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER

@@ -1,6 +1,6 @@
 """Find the first broken rule in the output of a failed step, together with its counterexample.
 
-Each checker has its own released form of output, so there is one pattern for each form.
+Each checker has its own form of output, so there is one pattern for each form.
 """
 
 import re

@@ -236,9 +236,9 @@ def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprR
     return ", ".join(f"{name} = {model(term)}" for name, term in sorted(constants.items()))
 
 
-def find_model(conditions: Sequence[Truth], timeout: float = TIMEOUT_SECONDS) -> "Found":
+def find_model(conditions: Sequence[Truth]) -> "Found":
     """Ask z3 for a model of the conditions."""
-    return _ask("z3", conditions, min(timeout, _LIMIT.get()))
+    return _ask("z3", conditions, min(TIMEOUT_SECONDS, _LIMIT.get()))
 
 
 def check_in_time(solver: z3.Solver, *assumptions: z3.BoolRef) -> z3.CheckSatResult:

@@ -8,7 +8,7 @@ The subject is upstream's resynchronization thread. A *step* is a group of repai
 *property table* says that a property fails upstream only if a finding names it, and that none fails with all repairs.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from hammer2_proofs.support.safe_repairs import Checker, Group, NoSafePlan, Planner, Switches
@@ -57,7 +57,7 @@ def problems_with(case: Case) -> Iterator[str]:
         yield from (f"{name} fails with all repairs" for name in sorted(violated_in(*histories)))
 
 
-def planner(all_bounds: Sequence[Bounds], samples: Sequence[Case] = (), known: Iterable[Case] = ()) -> Planner[Case]:
+def planner(all_bounds: Sequence[Bounds], samples: Sequence[Case] = ()) -> Planner[Case]:
     """Return a planner whose inputs are the runs within some bounds, and some more cases."""
 
     def suspects(_before: Switches, after: Switches) -> Iterator[Case]:
@@ -65,7 +65,7 @@ def planner(all_bounds: Sequence[Bounds], samples: Sequence[Case] = (), known: I
         for bounds in all_bounds:
             yield from (case for case, names in runs(bounds, repairs_of(after)) if names)
 
-    return Planner(Checker(harm, suspects), known)
+    return Planner(Checker(harm, suspects))
 
 
 def further_step(plans: Planner[Case]) -> Group | None:

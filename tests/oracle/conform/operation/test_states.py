@@ -14,8 +14,7 @@ from hammer2_oracle.conform.operation.inference import Observation, infer
 from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.port.messages import ASKED, Answer, Done, answer
 from hammer2_oracle.conform.resolve.campaigns import smoke
-from hammer2_oracle.operations.counterexamples import STORED
-from hammer2_oracle.operations.kind import decode
+from hammer2_oracle.operations.kind import STORED, decode
 from hammer2_spec.original.decision.resolve import resolve
 from hammer2_spec.original.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import PfsType

@@ -17,8 +17,8 @@ from hammer2_cluster.original import snapshot as snapshots
 from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs, set_with
-from hammer2_oracle.operations.kind import KIND, decode
+from hammer2_oracle.operations.counterexamples import all_other_repairs, set_with
+from hammer2_oracle.operations.kind import KIND, STORED, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
 from hammer2_proofs.engines.mutation.injection import Edit, injected

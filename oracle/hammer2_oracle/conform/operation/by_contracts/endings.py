@@ -10,9 +10,9 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_oracle.conform.operation.answers import drawn_arguments
 from hammer2_oracle.conform.operation.by_contracts.performance import Performance
-from hammer2_oracle.conform.operation.checker import in_json
 from hammer2_oracle.conform.operation.notices import RETURNS_AN_ERROR, name_of, predicted
 from hammer2_oracle.conform.port.messages import AskedCall, Delivered, Done, IoDone
+from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.picture import draw_with_ancestors
 from hammer2_oracle.operations.recorded import unpack
 from hammer2_spec.original.breach import chain_text, error_text, flags_text, set_text, slot_text

@@ -22,10 +22,11 @@ from hammer2_oracle.conform.operation.by_contracts.clauses import (
 )
 from hammer2_oracle.conform.operation.by_contracts.model import RebuiltModel
 from hammer2_oracle.conform.operation.case import MAX_CALLS, NOTHING, ModelledCase
-from hammer2_oracle.conform.operation.checker import SAID, in_json
+from hammer2_oracle.conform.operation.checker import SAID
 from hammer2_oracle.conform.operation.notices import Notices, name_of, read_error
 from hammer2_oracle.conform.port.messages import AskedCall, Delivered
 from hammer2_oracle.operations import record as records
+from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.recorded import VDIR, Diverged, blockref_record, unpack
 from hammer2_oracle.operations.recorder import Recording
 from hammer2_spec.original.breach import chain_text

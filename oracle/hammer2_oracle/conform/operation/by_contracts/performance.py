@@ -25,12 +25,13 @@ from hammer2_oracle.conform.operation.by_contracts.clauses import (
 from hammer2_oracle.conform.operation.by_contracts.live_calls import LiveCalls, named
 from hammer2_oracle.conform.operation.calls import CALLS
 from hammer2_oracle.conform.operation.case import OK, ModelledCase
-from hammer2_oracle.conform.operation.checker import in_json, performances
+from hammer2_oracle.conform.operation.checker import performances
 from hammer2_oracle.conform.operation.notices import RETURNS_AN_ERROR
 from hammer2_oracle.conform.operation.states import changes_in
 from hammer2_oracle.conform.port.messages import Done
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.changes import look
+from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.recorded import number as number_of
 from hammer2_oracle.operations.replay import arguments_of
 from hammer2_proofs.original.operations.chain_model import Misuse
