@@ -10,6 +10,7 @@ import os
 import re
 from collections.abc import Iterator
 from importlib import import_module
+from itertools import takewhile
 from pathlib import Path
 from typing import Any, Final
 
@@ -27,8 +28,10 @@ DOCS: Final = ROOT / "docs"
 LINK: Final = re.compile(r"(?<=\]\()(?!\w+://)[^)\s#]+(?=[#)])")
 COMMANDS_PAGE: Final = DOCS / "reference" / "commands.md"
 API_PAGE: Final = DOCS / "reference" / "api.md"
-API_SECTION: Final = re.compile(r"(?:(?:\|.*\n)+\n)?(::: (\S+)\n +options:\n +members: \[([^]]*)\])")
-"""A mkdocstrings directive with its module and names, and the generated table before it."""
+API_SECTION: Final = re.compile(
+    r'(?:(?:\|.*\n)+\n)?(::: (\S+)\n +options:\n +members: \[([^]]*)\](?:\n +filters: \["(.*)"\])?)'
+)
+"""A mkdocstrings directive with its module, names and filter of methods, and the generated table before it."""
 SOURCE: Final = "repository/"
 
 
@@ -139,7 +142,19 @@ def shared_summary_of(value: object) -> str | None:
     return "See [their clauses](operations.md)." if value in OPERATIONS else None
 
 
-def api_rows(module_name: str, names: list[str], described: set[type]) -> Iterator[str]:
+def methods_of(cls: type, pattern: str, described: set[type]) -> Iterator[tuple[str, object]]:
+    """Yield the methods and properties that pass a mkdocstrings filter, with those of bases that have no row."""
+    methods: dict[str, object] = {}
+    for base in takewhile(lambda base: base not in described, cls.__mro__):
+        if base.__module__.startswith("hammer2_"):
+            methods |= {name: getattr(cls, name) for name in vars(base) if name[0] != "_" and name not in methods}
+    for name, member in methods.items():
+        is_shown = bool(re.search(pattern.removeprefix("!"), name)) != pattern.startswith("!")
+        if is_shown and (inspect.isfunction(member) or inspect.ismethod(member) or isinstance(member, property)):
+            yield name, member
+
+
+def api_rows(module_name: str, names: list[str], pattern: str, described: set[type]) -> Iterator[str]:
     """Yield a table row for each name, and for each public method and property of a class not yet described.
 
     The constants share one row. So do the 33 operations, which have a page of their own.
@@ -152,11 +167,10 @@ def api_rows(module_name: str, names: list[str], described: set[type]) -> Iterat
             shared.setdefault(summary, []).append(f"`{name}`")
             continue
         yield f"| `{name}` | {summary_of(value)} |"
-        if inspect.isclass(value) and value not in described:
+        if inspect.isclass(value):
+            for method_name, method in methods_of(value, pattern, described):
+                yield f"| `{name}.{method_name}` | {summary_of(method)} |"
             described.add(value)
-            for member_name, member in vars(value).items():
-                if not member_name.startswith("_") and (inspect.isfunction(member) or isinstance(member, property)):
-                    yield f"| `{name}.{member_name}` | {summary_of(member)} |"
     for summary, group in shared.items():
         yield f"| {', '.join(group)} | {summary} |"
 
@@ -166,8 +180,8 @@ def api_page() -> str:
     described: set[type] = set()
 
     def section(match: re.Match[str]) -> str:
-        directive, module_name, names = match.groups()
-        rows = api_rows(module_name, re.findall(r"\w+", names), described)
+        directive, module_name, names, pattern = match.groups()
+        rows = api_rows(module_name, re.findall(r"\w+", names), pattern or "", described)
         return "\n".join([f"| `{module_name}` | summary |", "|---|---|", *rows, "", directive])
 
     return API_SECTION.sub(section, API_PAGE.read_text(encoding="utf-8"))

@@ -2,7 +2,5 @@
 
 from typing import Final
 
-__all__ = ["DIRECTORY", "run"]
-
 DIRECTORY: Final = "divergences"
 """The default directory for divergences."""

@@ -25,6 +25,7 @@ from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import Semantics
 
 STORED: Final = DATA / "findings" / "operations.jsonl"
+"""One trace for each repair, recorded with all other repairs in force."""
 
 
 def decode(line: bytes) -> Trace:

@@ -9,8 +9,6 @@ from typing import Final, Literal, NamedTuple
 
 from hammer2_spec.upstream.vote.constants import INODE, LOCKED, NOWAIT
 
-__all__ = ["COLLECT", "NO_CHAIN", "Call", "Chain", "Collected", "Entry", "Event", "Result", "Run", "Slot"]
-
 
 class Chain(NamedTuple):
     """One node's copy of an entry. The key None stands for a NULL pointer."""

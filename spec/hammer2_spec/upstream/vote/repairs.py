@@ -7,8 +7,6 @@ from typing import Final, NamedTuple
 
 from hammer2_spec.switches import chosen
 
-__all__ = ["REPAIRED", "UPSTREAM", "Repairs", "describe", "parse"]
-
 
 class Repairs(NamedTuple):
     """The repairs that are applied. The last three change collect, the others check."""
