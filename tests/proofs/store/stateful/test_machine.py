@@ -5,6 +5,7 @@ import inspect
 import re
 from collections import Counter
 from contextlib import closing, nullcontext
+from hashlib import sha256
 from random import Random
 
 import pytest
@@ -164,6 +165,11 @@ def test_small_thresholds_reach_the_store_and_are_taken_back():
     with thresholds.applied({place: values[0] for place, values in thresholds.SMALL_VALUES.items()}):
         assert file_data.RUN_BLOCKS == 1
     assert usual == file_data.RUN_BLOCKS > 1
+
+
+def test_thresholds_keep_the_names_that_saved_failures_depend_on():
+    saved = thresholds.as_saved(dict.fromkeys(thresholds.SMALL_VALUES, 1))
+    assert sha256(repr(saved).encode()).hexdigest()[:8] == "74c69ca3"  # as in 0.11.0
 
 
 @pytest.mark.parametrize("outcome", ["refused", "superseded", "lost"])
