@@ -8,13 +8,13 @@ from hammer2_oracle.conform.operation.checker import (
     ContractJudgement,
     OperationJudgement,
     call_of,
-    in_json,
     value_of,
     wire_format,
 )
 from hammer2_oracle.conform.operation.rules import rules
 from hammer2_oracle.conform.port.examination import Failed
 from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.record import AnyCall
 
 
