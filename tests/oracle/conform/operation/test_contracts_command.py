@@ -75,7 +75,7 @@ def test_a_whole_port_in_c_passes_with_all_notices(options):
     assert (report["status"], report["unchecked_operations"], unchecked(report)) == (0, ["resolve"], [])
 
 
-@pytest.mark.parametrize("option", ["--semantics=repaired", "--semantics=auto"])
+@pytest.mark.parametrize("option", ["--semantics=-counted_masters", "--semantics=auto"])
 def test_the_contracts_judge_no_other_semantics(option):
     build("H2O_REF")
     assert run("conform", CONTRACTS, option, "--", "./port").exit_code == 2

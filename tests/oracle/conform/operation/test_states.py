@@ -15,8 +15,11 @@ from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.port.messages import ASKED, Answer, Done, answer
 from hammer2_oracle.conform.resolve.campaigns import smoke
 from hammer2_oracle.operations.kind import STORED, decode
+from hammer2_oracle.operations.recorder import record_case
+from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
+from hammer2_proofs.original.operations.search import Case, Script
 from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.original.semantics import REPAIRED, SEED, all_but
 from hammer2_spec.vocabulary import PfsType
 
 
@@ -27,8 +30,12 @@ def cases():
 
 @cache
 def undefined_cases():
-    stored = (case for line in STORED.read_bytes().splitlines() for case in performances(decode(line)))
-    return [case for case in (right_for(SEED, case) for case in stored) if case and case.asserts]
+    program, world = "move under an older parent", "a master and a soft master with other elements"
+    move = Case(program, PROGRAMS[program], world, WORLDS[world])  # its create returns an uninitialized error
+    traces = [*map(decode, STORED.read_bytes().splitlines())]
+    traces.append(record_case(move, Script(), all_but("reported_create"), program)[0])
+    original = (right_for(SEED, case) for trace in traces for case in performances(trace))
+    return [case for case in original if case and case.asserts]
 
 
 def first(op):
