@@ -50,8 +50,8 @@ and has no error. A soft member or a super-root *decides alone*. The definitions
 MARKS_HEAD: Final = """
 ## The marks
 
-z3 proves these of `repaired-3`, by induction over the events of [a model](../explanation/votes.md#the-marks) with up to
-eight nodes. `hammer2-cluster prove --semantics repaired-3 NAME` proves one. The first two are the invariant, and the
+z3 proves these of `repaired`, by induction over the events of [a model](../explanation/votes.md#the-marks) with up to
+eight nodes. `hammer2-cluster prove NAME` proves one. The first two are the invariant, and the
 proof of each property assumes both before the event. The definitions are in
 [marks.py](../../spec/hammer2_spec/original/votes/marks.py).
 

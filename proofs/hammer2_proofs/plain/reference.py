@@ -108,7 +108,7 @@ def the_trusted_members_are_those_of_the_reference(cluster: Any, result: set[int
 
 
 def the_verdict_equals_the_specification(cluster: Any, result: Any) -> Equal:
-    """Without a preferred slot, the focus, error and flags are those of the specified resolve under repaired-3."""
+    """Without a preferred slot, the focus, error and flags are those of the specified resolve with all repairs."""
     return vote_in(result), vote_in(specified(cluster))
 
 

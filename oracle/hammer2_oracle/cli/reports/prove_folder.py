@@ -18,6 +18,7 @@ from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.prover import Kind
 from hammer2_proofs.plain.run import FEW_SLOTS, QUERY_SECONDS, Answer, Proof
 from hammer2_proofs.support.progress import progress_display
+from hammer2_spec.original.semantics import REPAIRED, listed
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 WIDTH: Final = 100
@@ -45,7 +46,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
     not_proved = None if status else [*proof.not_proved()]
     seconds = time.process_time() - started
     if as_json:
-        report = {"source": str(folder), "semantics": "repaired-3", "slots": most, "status": status}
+        report = {"source": str(folder), "semantics": listed(REPAIRED), "slots": most, "status": status}
         results = {"results": [*map(_as_json, proof.answers)], "not_proved": not_proved}
         click.echo(
             json.dumps(
@@ -77,7 +78,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         step = [python(), "-m", "hammer2_oracle.selfcheck.verify.plain_port", from_here(str(folder))]
         screen.line(f"Test it with: {' '.join(map(quoted, step))}")
     verdict = f"{len(theorems)} theorems proved for up to {counted(most, 'node')}, on voting and on marking stale nodes"
-    verdict += f", with --semantics repaired-3, {seconds:.0f} CPU-seconds"
+    verdict += f", with all repairs, {seconds:.0f} CPU-seconds"
     screen.line("; ".join([verdict, *map(str, restrictions)]), "bold green")
     return status
 

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from hammer2_oracle.terminal.words import listed
 from hammer2_proofs.original.votes import lemmas
 from hammer2_proofs.original.votes.mark_proofs import ONLY_MODELLED
+from hammer2_proofs.original.votes.obligations import ONLY_TESTED
 from hammer2_proofs.replication.protocol import induction as protocol
 from hammer2_proofs.upstream.vote import evaluation
 from hammer2_proofs.upstream.vote.obligations import COUNTING, NEVER_RAISES
@@ -48,13 +49,14 @@ FAMILIES: Final = {
         f"{_ASSUMED}, and a result for {MAXCLUSTER} nodes also holds for 1 to {MAXCLUSTER - 1}.",
     ),
     "master-count": Family(
-        "The specification of resolve if the stored number of masters is too low, with --semantics repaired-2",
+        "The specification of resolve if the stored number of masters is too low, with --semantics {}",
         f"{_ASSUMED}.",
     ),
     "operation-votes": Family(
-        f"How each operation votes on the answers of 1 to {MAXCLUSTER} nodes, with --semantics repaired-2",
+        f"How each operation votes on the answers of 1 to {MAXCLUSTER} nodes, with --semantics {{}}",
         "These results are about short models of the operations, which call the real voting code, and assume lemmas "
-        "that are proved separately. That the real operations follow these models is only tested, by `verify votes`.",
+        "that are proved separately. That the real operations follow these models is only tested, by `verify votes`. "
+        f"So are the parts that the models lack: {ONLY_TESTED}.",
     ),
     "node-marks": Family(
         f"How the nodes that lack a write are marked, on up to {MAXCLUSTER} nodes, with --semantics {{}}",
@@ -126,7 +128,7 @@ def _sentences() -> Iterator[tuple[str, str]]:
     for prop in (*PROPERTIES, *master_count.INTERSECTION):
         hypothesis = hypothesis_of(prop)
         yield prop.name, f"{prop.sentence} Assumption: {hypothesis}" if hypothesis else prop.sentence
-    for each in (*of_operations.PROPERTIES, *marks.PROPERTIES, *lemmas.LEMMAS, lemmas.FOR_REPAIRED_3):
+    for each in (*of_operations.PROPERTIES, *marks.PROPERTIES, *lemmas.LEMMAS):
         yield each.holds.__name__, sentence_of(each.holds)
 
 
@@ -168,7 +170,7 @@ _FORMS: Final = (
         rf"completeness: {_SIZE}",
         "The properties allow only one result, except that any of several equal nodes may be the focus.",
     ),
-    _Form(rf"master-count: repaired-2 .*, {_SIZE}", "That number is raised, and the decision is then as in repaired."),
+    _Form(rf"master-count: the repair .*, {_SIZE}", "That number is raised, and nothing else changes in the decision."),
     _Form(rf"(?:properties|master-count): {_WHAT}, \S+: {_SIZE}", "{}", _OF_THE_ORIGINAL),
     _Form(rf"properties: {_WHAT}, \S+(?=: )", "{}", _OF_THE_ORIGINAL),
     _Form(rf"operation-votes: lemma: {_WHAT}(?:, {_SIZE})?", "{}", _OF_THE_ORIGINAL, is_lemma=True),

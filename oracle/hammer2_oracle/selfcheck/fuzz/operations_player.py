@@ -6,6 +6,7 @@ from typing import Final
 from hammer2_oracle.selfcheck.fuzz.examples import NoExampleError, Step
 from hammer2_oracle.selfcheck.fuzz.player import Player, not_enabled
 from hammer2_proofs.original.operations.programs import WORLDS
+from hammer2_spec.original.semantics import Semantics, parse_stored
 
 _FAULTS: Final = "faults"
 
@@ -35,9 +36,7 @@ class OperationsPlayer(Player):
             self.machine.with_faults(step.arguments.get(_FAULTS, {}))
         elif _FAULTS in step.arguments:
             raise not_enabled(step)
-        if step.rule == "begin":  # releases up to 0.9.0 have saved no version, and 0.10.0 no choice of repairs
-            step = Step(step.rule, {"version": 1, "as_in_the_store": False} | step.arguments)
-        super().take(_without_faults(step))
+        super().take(_without_faults(_with_its_repairs(step)))
 
     def other_starts(self) -> list[Step]:
         """See ``Player``. Another world of the same size may begin in a state that took several steps to build."""
@@ -52,6 +51,21 @@ class OperationsPlayer(Player):
             faults = step.arguments.get(_FAULTS)
             calls.append(f"with_faults({faults!r}).{_without_faults(step)}" if faults else str(step))
         return calls
+
+
+def _with_its_repairs(step: Step) -> Step:
+    """Translate the first step of a run that a release up to 0.11.0 has saved.
+
+    Releases up to 0.9.0 have saved no version, and 0.10.0 no choice of repairs.
+    """
+    arguments = step.arguments.copy()
+    version, as_in_the_store = arguments.pop("version", 1), arguments.pop("as_in_the_store", False)
+    if step.rule != "begin" or "without" in arguments or version not in (1, 2):
+        return step
+    repairs = parse_stored("repaired-2" if as_in_the_store or version == 1 else "repaired-3")
+    return Step(
+        step.rule, arguments | {"without": tuple(name for name in Semantics._fields if not getattr(repairs, name))}
+    )
 
 
 def _without_faults(step: Step) -> Step:

@@ -39,13 +39,13 @@ def statements(confirmed: Collection[str], masters: int = MEMBERS) -> list[str]:
             "No node is marked, and no chain starts with CHAIN_DAMAGED."
         ),
         (
-            "Fixed for resolve, lock, unlock, modify and modsync: the first three have repaired-3, and the writes have "
-            f"repaired-2, as in the store. The PFS has {counted(masters, 'master')} "
+            "Fixed for resolve, lock, unlock, modify and modsync: all repairs. "
+            f"The PFS has {counted(masters, 'master')} "
             "and no other node, and the members are inodes of 1,024 zero bytes. The cluster is not NULL. Only resolve "
             "gets late members and any pfs_nmasters. Locking or modifying a chain may fail. No exception is allowed."
         ),
         (
-            f"Fixed for the other operations: repaired-3 or no repairs, a cluster has at most {MEMBERS} slots, and a "
+            f"Fixed for the other operations: all repairs or none, a cluster has at most {MEMBERS} slots, and a "
             f"lone chain at most {ANCESTORS} ancestors. The PFS is arbitrary, and members may be late. Each must raise "
             "exactly when its rule in raising.py says so."
         ),

@@ -221,13 +221,13 @@ class _NoNodes:
 
 
 def make_runner(make: SymbolicFactory) -> Sequential:
-    """Return a sequential runner without nodes, with repaired-3 or no repairs."""
+    """Return a sequential runner without nodes, with all repairs or none."""
     layer: Any = _NoNodes()
     return Sequential(layer, make_semantics(make))
 
 
 def make_semantics(make: SymbolicFactory) -> Semantics:
-    """Choose repaired-3 or no repairs. Without marks, an accessor does the same under repaired-2."""
+    """Choose all repairs or none."""
     return REPAIRED if make.space.smt_fork(desc="is_repaired") else SEED
 
 

@@ -83,7 +83,7 @@ def bank(seed: int, larger: int = 3000) -> Bank:
     configurations = [*_smallest(), *sorted((_larger(draw) for _ in range(larger)), key=_size)]
     ends = [asked(c, semantics) for c in configurations for semantics in (REPAIRED, SEED)]
     between = [asked(c, _between(draw)) for c in configurations for _ in range(2)]
-    return Bank(ends + between + [asked(c, REPAIRED) for c in configurations])
+    return Bank(ends + between)
 
 
 def _smallest() -> Iterator[Configuration]:

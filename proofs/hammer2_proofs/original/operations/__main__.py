@@ -4,7 +4,6 @@
 
 A "bad" answer is a fault, or any other answer but the usual one. MAX_BAD limits the bad answers in one run. Only one
 in SHARE of the cases gets the full limit; the others get one less. The output lists the cases by their limit.
-All that is under repaired-3. Every case also runs under repaired-2, as in the store, with one bad answer less.
 Sequences of whole steps follow, with their own bounds. The larger ones need MAX_BAD 2, and no --quick.
 """
 
@@ -154,7 +153,7 @@ def _searched(piece: Piece) -> Coverage:
 def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) -> int:
     """Run all cases, until a rule is violated. Return 0 if none is and every possible answer was given, else 1."""
     began = cpu_seconds()
-    complete, bounded, across, as_in_the_store = Coverage(), Coverage(), Coverage(), Coverage()
+    complete, bounded, across = Coverage(), Coverage(), Coverage()
     pieces = []
     by_limit = limits(most_bad, share, quick=quick)
     for limit in sorted(by_limit, key=lambda limit: -1 if limit is None else limit):
@@ -162,9 +161,6 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
         summary = f"{counted(len(by_limit[limit]), 'case')} with {answers}"
         total = complete if limit is None else bounded
         pieces.append(Piece(partial(search, by_limit[limit], REPAIRED, limit), total, summary))
-    every, fewer = cases(PROGRAMS, WORLDS), max(most_bad - 1, 0)
-    summary = f"{counted(len(every), 'case')} under repaired-2, with up to {fewer} bad answers in a run"
-    pieces.append(Piece(partial(search, every, REPAIRED, fewer), as_in_the_store, summary))
     for bounds in sequences.QUICK if quick or most_bad < MAX_BAD else sequences.FULL:
         of_this_size = bounds.cases()
         summary = (
@@ -184,11 +180,10 @@ def main(most_bad: int = MAX_BAD, share: int = SHARE, *, quick: bool = False) ->
     for question, answer in sorted(never):
         print(f"never answered: {question}: {answer}")
     print(
-        f"operations, repaired-3: {len(PROGRAMS)} programs on {len(WORLDS)} clusters, 0 violations in "
+        f"operations: {len(PROGRAMS)} programs on {len(WORLDS)} clusters, 0 violations in "
         f"{complete.runs:,} runs that exhaust small clusters, and {bounded.runs:,} with up to "
         f"{counted(most_bad, 'injected fault')}, the last in one of {counted(share, 'case')}; "
-        f"{across.runs:,} runs of sequences; {as_in_the_store.runs:,} runs under repaired-2; "
-        f"{cpu_seconds() - began:.0f} CPU-seconds"
+        f"{across.runs:,} runs of sequences; {cpu_seconds() - began:.0f} CPU-seconds"
     )
     return 1 if never else 0
 

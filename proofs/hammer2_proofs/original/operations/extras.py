@@ -1,4 +1,4 @@
-"""Programs for the code of ``hammer2_cluster.original`` that the 33 operations do not reach under repaired-3.
+"""Programs for the code of ``hammer2_cluster.original`` that the 33 operations do not reach with all repairs.
 
 The programs of ``programs`` are also sent to ports, which have only those operations.
 """

@@ -7,6 +7,6 @@ arguments    records the calls of the decisions for that comparison
 abstraction  lifts outlines and properties to first-order logic, in which a proof covers all sizes
 lemmas       prove the ``facts`` that the abstraction assumes of the running source
 obligations  the queries for z3, and the search for a counterexample if one fails
-mark_proofs  the induction for the marks of repaired-3, over the events of ``mark_model``
-marked_runs  relates a real run under repaired-3 to the outlines and to that model
+mark_proofs  the induction for the marks, over the events of ``mark_model``
+marked_runs  relates a real run to the outlines and to that model
 """

@@ -1,7 +1,7 @@
 """Prove the votes, the focus and the marks of the repaired operations for 1 to 8 members, and test their outlines.
 
-The first failure ends the run. `hammer2-cluster prove --semantics repaired-3 operation-votes node-marks` lists and
-selects the single obligations.
+The first failure ends the run. `hammer2-cluster prove operation-votes node-marks` lists and selects the single
+obligations.
 """
 
 import sys
@@ -38,7 +38,7 @@ def compare(runs: int, seed: int) -> ExitStatus:
     if failure is None:
         return ExitStatus.AGREE
     print(BROKEN_RULE + failure.rule, failure.run, sep="\n")
-    print(f"votes, {failure.repairs}: violated: {failure.rule}")
+    print(f"votes: violated: {failure.rule}")
     print(f"Reproduce with: {quoted(python())} -m {__package__} --runs {runs} --seed {seed}")
     return ExitStatus.DIFFER
 
@@ -62,7 +62,7 @@ def prove_group(group: str) -> int:
             raise NotPassed(
                 f"{BROKEN_RULE * (result.status is Status.REFUTED)}{result.detail}\n"
                 f"votes: {verdict}\n"
-                f"Reproduce with: {pasted('prove', '--semantics', 'repaired-3', f'{family}: {result.name}')}",
+                f"Reproduce with: {pasted('prove', f'{family}: {result.name}')}",
                 ExitStatus.UNDECIDED if result.status is Status.UNDECIDED else ExitStatus.DIFFER,
             )
         count += 1
@@ -103,12 +103,12 @@ def _report(proved: Counter[str], runs: int, seed: int) -> None:
     print(f"Only modelled in {mark_proofs.FAMILY}: {mark_proofs.ONLY_MODELLED}")
     print(
         "Tested, not proved: the operations do as their outlines and that model do "
-        f"({counted(runs, 'run')}, about half under repaired-3, seed {seed})"
+        f"({counted(runs, 'run')}, seed {seed})"
     )
-    print(f"Only tested under repaired-3: {ONLY_TESTED}")
+    print(f"Only tested, because the outlines lack them: {ONLY_TESTED}")
     print(
-        f"votes: {len(PROPERTIES)} properties of the outlines (repaired-2, whose decisions repaired-3 shares) and "
-        f"{len(marks.PROPERTIES)} of a model of the marks (repaired-3) proved for 1 to {MAXCLUSTER} members "
+        f"votes: {len(PROPERTIES)} properties of the outlines and "
+        f"{len(marks.PROPERTIES)} of a model of the marks proved for 1 to {MAXCLUSTER} members "
         f"({proved.total()} obligations, {lemmas} lemmas); outlines and model tested in {counted(runs, 'run')}; "
         f"{cpu_seconds():.0f} CPU-seconds"
     )

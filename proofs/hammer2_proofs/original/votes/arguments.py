@@ -16,7 +16,7 @@ from hammer2_cluster.runners import front_end
 from hammer2_proofs.original.votes import outlines, scripted
 from hammer2_proofs.support.wrapping import Function, Wrap, wrapped
 from hammer2_spec.original.decision.configuration import Slot
-from hammer2_spec.original.semantics import REPAIRED, Semantics, describe
+from hammer2_spec.original.semantics import Semantics, describe
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 _DECISIONS: Final = [
@@ -109,7 +109,7 @@ def _text(value: object, size: int) -> str:
         case Element():
             return str(value.key)
         case Semantics():
-            return "repairs" if value in (REPAIRED, REPAIRED) else describe(value)  # a lemma equates these
+            return describe(value)
         case Slot():
             return f"Slot({value.present}, {value.type}, {value.tid}, {value.error})"
         case set():

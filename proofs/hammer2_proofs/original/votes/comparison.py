@@ -35,12 +35,12 @@ class Run(NamedTuple):
     """The input of a real operation."""
 
     situation: Situation
-    marked: set[int] | None
-    """The marked nodes under ``repaired-3``, or None under ``repaired-2``."""
+    marked: set[int]
+    """The nodes that earlier calls have marked."""
 
     def as_outlined(self) -> Situation:
         """Return the situation that stands for this run in the proof."""
-        return self.situation if self.marked is None else as_outlined(self.situation, self.marked)
+        return as_outlined(self.situation, self.marked)
 
 
 class Failure(NamedTuple):
@@ -48,7 +48,6 @@ class Failure(NamedTuple):
 
     rule: str
     run: str
-    repairs: str
 
 
 def broken_rule(run: Run) -> tuple[str, str]:
@@ -57,7 +56,7 @@ def broken_rule(run: Run) -> tuple[str, str]:
         with recorded_decisions() as real:
             replay = Replay(*run)
             result = replay.result()
-        aftermath = None if run.marked is None else replay.aftermath()
+        aftermath = replay.aftermath()
         situation = run.as_outlined()
     except Exception as error:  # noqa: BLE001 - a wrong operation can raise anything
         return NO_EXCEPTION, f"  the run ends with {error!r}"
@@ -69,7 +68,7 @@ def broken_rule(run: Run) -> tuple[str, str]:
 
 
 def _difference_from_the_outline(
-    run: Run, result: Result, aftermath: Aftermath | None, real: Sequence[Decision]
+    run: Run, result: Result, aftermath: Aftermath, real: Sequence[Decision]
 ) -> tuple[str, str]:
     call = Call(run.situation.call)
     outline = OUTLINES[OPERATION_OF[call]]
@@ -78,13 +77,12 @@ def _difference_from_the_outline(
             expected = observable(outline(run.as_outlined()), call)
     except Exception:  # noqa: BLE001 - an outline calls the real decisions, also where its operation skips them
         return OUTLINE, described_result("its outline", run.as_outlined(), outline)
-    if run.marked is not None and aftermath is not None:
-        modelled = modelled_marks(run.situation, run.marked, expected, aftermath.disconnected)
-        if modelled != aftermath.marked:
-            in_the_model = "rules this write out" if modelled is None else f"has {sorted(modelled)}"
-            return MARKS, f"  in the end the marked nodes are {sorted(aftermath.marked)}, but the model {in_the_model}"
-        expected = with_its_differences(run.situation, run.marked, expected, aftermath.disconnected)
-        real = [decision for decision in real if decision.name not in with_other_arguments(run.situation)]
+    modelled = modelled_marks(run.situation, run.marked, expected, aftermath.disconnected)
+    if modelled != aftermath.marked:
+        in_the_model = "rules this write out" if modelled is None else f"has {sorted(modelled)}"
+        return MARKS, f"  in the end the marked nodes are {sorted(aftermath.marked)}, but the model {in_the_model}"
+    expected = with_its_differences(run.situation, run.marked, expected, aftermath.disconnected)
+    real = [decision for decision in real if decision.name not in with_other_arguments(run.situation)]
     if result != expected:
         return OUTLINE, described_result("its outline", run.as_outlined(), lambda _: expected)
     difference = first_difference(real, outlined, len(run.situation.nodes))
@@ -98,14 +96,14 @@ def failure_in(run: Run) -> Failure | None:
         return None
     run = shrink(run, _smaller, lambda smaller: broken_rule(smaller)[0] == rule)
     _, details = broken_rule(run)
-    return Failure(rule, f"{described(*run)}\n{details}".rstrip(), "repaired-2" if run.marked is None else "repaired-3")
+    return Failure(rule, f"{described(*run)}\n{details}".rstrip())
 
 
 def random_runs(seed: int) -> Iterator[Run]:
-    """Yield runs without end, under the two sets of repairs in turn."""
+    """Yield runs without end. Every second one may begin with marked nodes."""
     random = Random(seed)  # noqa: S311 - not a secret
     for number, situation in enumerate(situations(seed)):
-        yield Run(situation, any_marks(random, situation) if number % 2 else None)
+        yield Run(situation, any_marks(random, situation) if number % 2 else set())
 
 
 def first_failure(runs: int, seed: int) -> Failure | None:
@@ -121,7 +119,7 @@ def _smaller(run: Run) -> Iterator[Run]:
         focus = situation.focus
         if focus is not None and focus >= i:
             focus = None if focus == i else focus - 1
-        marked = None if run.marked is None else {j if j < i else j - 1 for j in run.marked - {i}}
+        marked = {j if j < i else j - 1 for j in run.marked - {i}}
         for count in (nmasters,) if nmasters is None else (nmasters - 1, nmasters):
             roster = Roster(_without(types, i), count)
             smaller = situation._replace(roster=roster, nodes=_without(situation.nodes, i), focus=focus)

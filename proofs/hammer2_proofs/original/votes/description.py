@@ -1,6 +1,6 @@
 """Describing a run in a situation."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 from textwrap import indent
 
@@ -24,7 +24,7 @@ def is_usual(s: Situation) -> bool:
     return s.focus is not None and s.flags & ACCESS == access_through(s.roster.types[s.focus])
 
 
-def described(situation: Situation, marked: set[int] | None = None) -> str:
+def described(situation: Situation, marked: Collection[int] = ()) -> str:
     """Describe a situation and, at the end, the result of the real operation."""
     call = Call(situation.call)
     focus = format_focus(situation.focus) if situation.lost_tid is None else f"lost at tid {situation.lost_tid}"
@@ -36,8 +36,8 @@ def described(situation: Situation, marked: set[int] | None = None) -> str:
         head += f"; the second cluster has {format_flags(situation.other_flags)}"
     if call == Call.SNAPSHOT:
         head += f"; the flags were {format_flags(situation.granted)} at its start"
-    if marked is not None:
-        head += f"; under repaired-3, with the marked nodes {sorted(marked)}"
+    if marked:
+        head += f"; with the marked nodes {sorted(marked)}"
     nodes = [
         f"  node {i}, {type_name(pfs_type)}: {_node(call, node)}"
         for i, (pfs_type, node) in enumerate(zip(situation.roster.types, situation.nodes, strict=True))

@@ -125,13 +125,11 @@ def _situation(random: Random, call: Call) -> Situation:
     return Situation(call, roster, nodes, focus, lost_tid, flags, other_flags, granted, error)
 
 
-def any_marks(random: Random, situation: Situation) -> set[int] | None:
-    """Return the nodes that earlier calls have marked, or None for a mix of super-roots and other nodes.
+def any_marks(random: Random, situation: Situation) -> set[int]:
+    """Return the nodes that earlier calls have marked.
 
     No outline covers a marked node below a super-root, which has no mark itself, or a marked focus of modsync.
     """
-    if situation.roster.nmasters is not None and PfsType.SUPROOT in situation.roster.types:
-        return None  # no PFS has that, and a write there would go beyond the nodes of the marks' model
     if situation.call == Call.PARENT_OF_A_ROOT:
         return set()
     nodes = [i for i, pfs_type in enumerate(situation.roster.types) if pfs_type in (*REPLICAS, *SOFT)]

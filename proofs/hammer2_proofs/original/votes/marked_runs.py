@@ -1,4 +1,4 @@
-"""Relating a real run under ``repaired-3`` to the proofs. All of this is tested by ``comparison``, and not proved.
+"""Relating a real run to the proofs. All of this is tested by ``comparison``, and not proved.
 
 The outlines know no marks. So a run with marks is compared with the outline in another situation, ``as_outlined``.
 The marks that it leaves are compared with those of ``mark_model``. Nothing here reads a real result.
@@ -22,7 +22,7 @@ MARKING = (Call.MODIFY, Call.MODSYNC, Call.RESIZE, Call.RENAME, Call.DELETE, *CR
 
 
 def as_outlined(s: Situation, marked: set[int]) -> Situation:
-    """Return the situation in which the outline does what the operation does under ``repaired-3`` with these marks."""
+    """Return the situation in which the outline does what the operation does with these marks."""
     s = s._replace(nodes=tuple(_with_a_mark(s.call, node) if i in marked else node for i, node in enumerate(s.nodes)))
     if marked and not s.error and s.call in (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT):
         s = _after_a_new_vote(s)
@@ -83,15 +83,17 @@ def _with_only_its_soft_masters(s: Situation) -> Situation:
 
 
 def with_its_differences(s: Situation, marked: set[int], outlined: Result, disconnected: set[int]) -> Result:
-    """Return the result of an outline, with the parts that ``repaired-3`` changes. marked: the marks at the start."""
+    """Return the result of an outline, with the effects of the repairs across calls. marked: those at the start."""
     if s.call == Call.LOAD and outlined.end == End.SERVED:  # the members that it ignores stay in the cluster
         return outlined._replace(members=_without(given_slots(s), marked | _failed_members(s)))
     if s.call not in STEPS:
         return outlined
-    lacking = _lacking(s, outlined.used)
-    if outlined.end == End.SERVED:
-        return outlined._replace(members=_without(outlined.members, lacking))
     step = STEPS[s.call](as_outlined(s, marked))
+    if outlined.end == End.SERVED:  # if a super-root has served it, a group may have the write only on late members
+        return outlined._replace(
+            members=_without(outlined.members, _lacking(s, outlined.used | step.writes & step.late))
+        )
+    lacking = _lacking(s, outlined.used)
     if _is_given_up(s, step, disconnected):
         return outlined._replace(is_decided=step.is_in_time)
     if s.call not in CREATIONS:  # those are refused before they mark any node
@@ -117,7 +119,7 @@ def _groups(s: Situation) -> list[set[int]]:
 
 
 def _lacking(s: Situation, used: set[int]) -> set[int]:
-    """Return the nodes that lack a write which another node of their group has taken in time."""
+    """Return the nodes that lack a write which another node of their group has taken."""
     return {i for nodes in _groups(s) if nodes & used and s.call in MARKING for i in nodes - used}
 
 
@@ -132,7 +134,7 @@ def _is_given_up(s: Situation, step: Step, disconnected: set[int]) -> bool:
 
 
 def with_other_arguments(s: Situation) -> tuple[str, ...]:
-    """Return the decisions that ``repaired-3`` may call with other arguments than the outline does."""
+    """Return the decisions that the operation may call with other arguments than the outline does."""
     if s.call in STEPS:
         return "to_mark", "is_decided", "followed", "write_error"
     return ("sources",) if s.call == Call.LOAD and tid_of_the_focus(s) is None else ()

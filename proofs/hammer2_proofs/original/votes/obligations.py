@@ -28,7 +28,7 @@ from hammer2_proofs.original.votes import outlines
 from hammer2_proofs.original.votes.abstraction import COUNTS, ON_ONE_SLOT, OVERLAP, Abstraction
 from hammer2_proofs.original.votes.description import described, is_usual
 from hammer2_proofs.original.votes.inputs import any_roster, any_situation, domain, roster_domain
-from hammer2_proofs.original.votes.lemmas import FOR_REPAIRED_3, LEMMAS, Lemma
+from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.votes import properties
@@ -42,7 +42,7 @@ ONLY_TESTED: Final = (
     "the new vote before a search or parent, rejoined scans, the marks before a write's last vote, "
     "and the refusal to replace a soft master"
 )
-"""The changes of ``repaired-3`` to the order of calls, which the outlines lack."""
+"""The parts of the operations that the outlines lack."""
 SIZES: Final = range(1, MAXCLUSTER + 1)
 SEARCH_SECONDS: Final = 10
 """The CPU time for a counterexample of one size. It can turn undecided into refuted, but never into proved."""
@@ -81,9 +81,9 @@ class _Question(NamedTuple):
     """A condition that the hypotheses must allow."""
 
 
-def obligations(wanted: Wanted = anything, *, with_repaired_3: bool = True) -> Iterator[Obligation]:
+def obligations(wanted: Wanted = anything) -> Iterator[Obligation]:
     """Yield the lemmas, and then the properties by operation."""
-    for lemma in (*LEMMAS, FOR_REPAIRED_3) if with_repaired_3 else LEMMAS:
+    for lemma in LEMMAS:
         needed_for = f"the property {lemma.needed_for.__name__}, among others"
         yield from (replace(obligation, needed_for=needed_for) for obligation in _of_lemma(lemma, wanted))
     for operation in OPERATIONS:
@@ -137,8 +137,6 @@ def confirmed(holds: Callable[[], bool], text: str) -> str:
 
 def plain(value: Value) -> object:
     """Return a value of a counterexample as CPython takes it."""
-    if isinstance(value, votes.View):
-        return votes.View._make(map(plain, value))
     return {k for k in value.holds if value.holds[k]} if isinstance(value, Members) else value
 
 

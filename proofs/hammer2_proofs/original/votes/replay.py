@@ -3,7 +3,7 @@
 The operation's own contracts are off: a situation may break its preconditions, and the others would hide the property.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from inspect import iscoroutine, unwrap
 from typing import Any, Final, NamedTuple
 
@@ -31,7 +31,7 @@ class Aftermath(NamedTuple):
     marked: set[int]
 
 
-def replay(situation: Situation, marked: set[int] | None = None) -> Result:
+def replay(situation: Situation, marked: Collection[int] = ()) -> Result:
     """Return the result of the real operation. Raises whatever that raises."""
     return Replay(situation, marked).result()
 
@@ -48,12 +48,12 @@ def observable(result: Result, call: int) -> Result:
 class Replay:
     """One run, with the two clusters of its situation."""
 
-    def __init__(self, situation: Situation, marked: set[int] | None) -> None:
-        """marked: the marked nodes of a run under ``repaired-3``, or None for a run under ``repaired-2``."""
+    def __init__(self, situation: Situation, marked: Collection[int]) -> None:
+        """marked: the nodes that earlier calls have marked."""
         self._situation = situation
         self._chains = Chains(situation)
-        self._on = Client(self._chains, REPAIRED if marked is None else REPAIRED)
-        self._first_marked = marked or set()
+        self._on = Client(self._chains, REPAIRED)
+        self._first_marked = set(marked)
         self._marked = set() if self._chains.pfs is None else self._chains.pfs.behind
         self._marked.update(self._first_marked)
         self._given = self._cluster([node.member for node in situation.nodes], situation.flags)

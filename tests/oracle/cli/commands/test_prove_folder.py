@@ -57,7 +57,7 @@ def test_a_solver_that_gives_up_leaves_the_proof_undecided():
 
 @pytest.mark.parametrize(
     "options",
-    ["--semantics repaired-2", "--decision check", "--slots 0", "--define A", "--properties-only", "--list", "decide"],
+    ["--semantics original", "--decision check", "--slots 0", "--define A", "--properties-only", "--list", "decide"],
 )
 def test_an_option_that_does_not_apply_is_refused(options):
     done = prove(PLAIN_PORT, *options.split())

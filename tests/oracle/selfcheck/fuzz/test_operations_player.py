@@ -11,7 +11,8 @@ from hammer2_oracle.selfcheck.fuzz.player import new_player
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import Judge, Violation
 from hammer2_proofs.original.operations.machine import OperationsMachine
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_proofs.support.machines import StaleStepError
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
 
 SEEDED = (
     "steps1.eNqlUtFuwyAM_BXkZx7Sae22_EpUIUJMiUpxBERRNu3fR1jaZtPabt0bxsed70wF1KGXsSUXgFcV1LhrHfA3CIgNlJvHouAwkLepgGg"
@@ -53,10 +54,10 @@ def test_a_failure_that_needs_two_faults_in_a_long_run_is_shrunk_to_them(monkeyp
         exec(turn.failed.program, {})  # noqa: S102 - our own output
 
 
-def test_under_repaired_2_a_master_takes_over_from_a_soft_member_that_an_ascent_cannot_read():
-    """That is finding F48, which the contracts of that set must allow."""
+def test_without_its_repair_a_master_takes_over_from_a_soft_member_that_an_ascent_cannot_read():
+    """That is finding F48, which the contracts must allow for a saved run that lacks the repair."""
     state = OperationsMachine()
-    state.begin(seed=0, world="a soft slave and a master", bad=0, as_in_the_store=True)
+    state.begin(seed=0, world="a soft slave and a master", bad=0, without=ACROSS_CALLS)
     state.open(shared=False)
     state.with_faults({"node 0: block on the way": "one that cannot be read"}).lookup(beg=0, nolock=False, stale=None)
     state.close()
@@ -67,7 +68,7 @@ def test_under_repaired_2_a_master_takes_over_from_a_soft_member_that_an_ascent_
 
 
 @pytest.mark.slow
-def test_new_runs_have_both_sets_of_repairs(monkeypatch):
+def test_new_runs_have_all_repairs(monkeypatch):
     sets = Counter()
 
     def client(specs, nmasters, semantics, answers):
@@ -78,17 +79,29 @@ def test_new_runs_have_both_sets_of_repairs(monkeypatch):
     turn = machines.Turn("operations", seed=1)
     turn.generate_runs(20)
     assert turn.failed is None
-    assert min(sets[REPAIRED], sets[REPAIRED]) >= 5
+    assert [*sets] == [REPAIRED]
 
 
 @pytest.mark.parametrize(
     ("version", "semantics"),
-    [({}, REPAIRED), ({"version": 2}, REPAIRED), ({"version": 2, "as_in_the_store": True}, REPAIRED)],
+    [
+        ({}, all_but(*ACROSS_CALLS)),
+        ({"version": 1, "as_in_the_store": False}, all_but(*ACROSS_CALLS)),
+        ({"version": 2, "as_in_the_store": True}, all_but(*ACROSS_CALLS)),
+        ({"version": 2}, REPAIRED),
+        ({"without": ()}, REPAIRED),
+    ],
 )
-def test_only_a_run_of_repaired_2_lacks_the_rule_across_calls(version, semantics):
+def test_only_a_saved_run_without_the_marks_lacks_the_rule_across_calls(version, semantics):
     player = new_player("operations")
     player.take(Step("begin", {"seed": 0, "world": "a master", "bad": 0, **version}))
     player.machine.client.model.nodes[0].elements()[0].parent = None
     error = play(player, [Step("open", {"shared": False}), Step("scan", {"by_key": False, "nolock": False})]).error
     assert player.machine.client.on.semantics == semantics
     assert isinstance(error, Violation) == (semantics == REPAIRED)
+
+
+@pytest.mark.parametrize("unknown", [{"version": 3}, {"without": ("patience",)}])
+def test_a_run_with_unknown_repairs_is_stale(unknown):
+    with pytest.raises(StaleStepError):
+        new_player("operations").take(Step("begin", {"seed": 0, "world": "a master", "bad": 0, **unknown}))

@@ -1,4 +1,4 @@
-"""Quorums intersect under repaired-2 whatever pfs_nmasters is, and the released set keeps its meaning."""
+"""With the repair counted_masters, quorums intersect whatever pfs_nmasters is."""
 
 import json
 
@@ -9,7 +9,8 @@ from hypothesis import given
 from hammer2_cluster.original.checked import decide
 from hammer2_oracle.cli import main
 from hammer2_oracle.testing import configurations
-from hammer2_proofs.original.decision import naive
+from hammer2_proofs.engines.smt.obligations import Status, discharge
+from hammer2_proofs.original.decision import master_count, naive
 from hammer2_proofs.original.decision.property_proofs import Search
 from hammer2_spec.original.decision.master_count import INTERSECTION
 from hammer2_spec.original.semantics import REPAIRED, all_but
@@ -18,11 +19,11 @@ from hammer2_spec.original.semantics import REPAIRED, all_but
 @pytest.mark.parametrize(
     ("semantics", "slots", "writable"),
     [
-        ("repaired", "master:6 master:5", True),
-        ("repaired-2", "master:6 master:5", False),
-        ("repaired-2", "master:6 master:6/1", False),
-        ("repaired-2", "master:6 master:5 master:5", True),
-        ("repaired-2", "master:6 slave:5", True),
+        ("repaired,-counted_masters", "master:6 master:5", True),
+        ("repaired", "master:6 master:5", False),
+        ("repaired", "master:6 master:6/1", False),
+        ("repaired", "master:6 master:5 master:5", True),
+        ("repaired", "master:6 slave:5", True),
     ],
 )
 def test_writability_with_a_master_count_of_zero(semantics, slots, writable):
@@ -35,6 +36,13 @@ def test_writability_with_a_master_count_of_zero(semantics, slots, writable):
 def test_without_the_repair_z3_finds_two_masters_with_disjoint_quorums(index):
     example = Search(INTERSECTION[index], all_but("counted_masters")).smallest()
     assert len(example.first.slots) == 2 > example.first.pfs_nmasters
+
+
+@pytest.mark.slow
+def test_the_proof_fails_if_the_count_is_not_raised(monkeypatch):
+    monkeypatch.setattr(master_count, "REPAIRED", all_but("counted_masters"))
+    [obligation] = master_count.obligations(lambda name: name == "the repair only raises the count, 2 slots")
+    assert discharge(obligation).status is not Status.PROVED
 
 
 @pytest.mark.slow

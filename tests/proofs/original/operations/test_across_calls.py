@@ -1,4 +1,4 @@
-"""The rule across calls fails without each repair of repaired-3, and holds with late nodes and a second thread."""
+"""The rule across calls fails without each of its repairs, and holds with late nodes and a second thread."""
 
 import random
 import sys
@@ -48,14 +48,13 @@ def first_failure(semantics, step, world, most_bad):
 )
 def test_each_repair_is_needed_within_the_bounds_of_the_standard_step(repair, step, world, faults, rule):
     assert any(step in each.steps and world in each.worlds and faults <= each.most_bad for each in sequences.QUICK)
-    assert first_failure(REPAIRED, step, world, faults).rule == rule
     assert first_failure(all_but(repair), step, world, faults).rule == rule
     assert first_failure(REPAIRED, step, world, faults) is None
 
 
 @pytest.mark.slow
 def test_a_refused_write_leaves_an_unfilled_block_that_only_the_marks_keep_from_a_reader():
-    assert f"byte {UNFILLED}" in first_failure(REPAIRED, "edit", SLAVE, 2).message
+    assert f"byte {UNFILLED}" in first_failure(all_but("marked_nodes"), "edit", SLAVE, 2).message
     assert first_failure(REPAIRED, "edit", SLAVE, 2) is None
 
 
@@ -134,7 +133,7 @@ def test_only_the_flag_keeps_the_unfilled_block_of_a_single_device_from_a_read(s
 
 def test_the_machine_has_the_rule(monkeypatch):
     assert edit_after_a_read_error_and_look_again() == 1
-    monkeypatch.setattr("hammer2_proofs.original.operations.machine.REPAIRED", REPAIRED)
+    monkeypatch.setattr("hammer2_proofs.original.operations.machine.all_but", lambda: all_but("marked_nodes"))
     with pytest.raises(Violation, match=READS_THE_LAST_WRITE):
         edit_after_a_read_error_and_look_again()
 
@@ -427,7 +426,7 @@ def test_the_rules_hold_if_another_thread_writes_during_a_write(position):
     [case] = Bounds(1, 2, ("edit",), (THREE,)).cases()
     case = replace(case, program=partial(two_threads, position))
     assert next(search([case], REPAIRED, 2, Coverage()), None) is None
-    assert next(search([case], REPAIRED, 2, Coverage())).rule == READS_THE_LAST_WRITE
+    assert next(search([case], all_but("marked_nodes"), 2, Coverage())).rule == READS_THE_LAST_WRITE
 
 
 def test_only_a_damaged_parent_excuses_super_roots_without_an_agreed_one():

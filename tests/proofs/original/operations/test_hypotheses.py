@@ -5,27 +5,15 @@ from click.testing import CliRunner
 
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import extras, hypotheses
-from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE
 from hammer2_proofs.original.operations.lateness.__main__ import main
 from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGRAMS
 from hammer2_proofs.original.operations.lateness.schedules import Size, search
-from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
 from hammer2_proofs.original.operations.search import Coverage
 from hammer2_spec.original.votes.situation import Call
 
 TERMS = "hammer2_spec.original.votes.terms"
 
 
-@pytest.mark.long
-@pytest.mark.usefixtures("repairs_of_the_store")
-@pytest.mark.parametrize("size", DEFAULT)
-def test_the_repairs_of_the_store_keep_the_hypotheses_and_all_rules_but_that_across_calls(size):
-    with hypotheses.asserting_hypotheses():
-        broken = {result.violation.rule for result in search(size, LATE_PROGRAMS) if result.violation}
-    assert broken <= {READS_THE_LAST_WRITE}
-
-
-@pytest.mark.usefixtures("repairs_of_the_store")
 @pytest.mark.parametrize(
     ("edit", "program"),
     [

@@ -29,16 +29,8 @@ def run(program, world, *options):
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", BUGS)
-def test_a_bug_fails_the_step(name):
-    """`make verify` shows that these searches pass without the bug."""
-    with injected(*BUGS[name].edits):
-        assert run(*BUGS[name].check.split("; ")).exit_code == 1
-
-
-@pytest.mark.long
-@pytest.mark.usefixtures("repairs_of_the_store")
-@pytest.mark.parametrize("name", BUGS)
 def test_a_bug_violates_its_rule(name):
+    """`make verify` shows that these searches pass without the bug."""
     with injected(*BUGS[name].edits):
         result = run(*BUGS[name].check.split("; "), "--keep-going")
     assert result.exit_code == 1, result.output

@@ -48,19 +48,6 @@ def test_repaired_operations_obey_all_rules_under_faults() -> None:
 
 
 @pytest.mark.slow
-def test_the_standard_step_finds_a_bug_that_repaired_3_hides(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    """A load ignores which members are modified. Only a mark then keeps it from a slave that lacks the edit."""
-    monkeypatch.setattr(run_all, "PROGRAMS", {"edit": PROGRAMS["edit"]})
-    monkeypatch.setattr(run_all.sequences, "QUICK", ())
-    with injected(Edit("hammer2_cluster.original.data:members_to_load", "chain.flags & ChainFlag.MODIFIED", "False")):
-        assert not [*search(cases(run_all.PROGRAMS, WORLDS), REPAIRED, 0, Coverage())]
-        assert run_all.main(1, 16, quick=True) == 1
-    assert "the data comes from a trusted member with the last write" in capsys.readouterr().out
-
-
-@pytest.mark.slow
 def test_the_focus_follows_a_soft_member_by_the_tid_of_its_inode_and_not_of_its_block_table() -> None:
     """A read error moves the focus to the second member, and another client then adds a block table on one node."""
     case = Case("climb", PROGRAMS["climb"], "two soft masters", WORLDS["two soft masters"])

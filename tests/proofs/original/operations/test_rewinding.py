@@ -13,6 +13,7 @@ from hammer2_proofs.original.operations.lateness.late_run import LateRun
 from hammer2_proofs.original.operations.lateness.schedules import Faults, PlannedSchedule, Size, run_once, search
 from hammer2_proofs.original.operations.lateness.sequential import facts_of
 from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
+from hammer2_spec.original.semantics import REPAIRED
 
 SMALL = Size("three masters", calls=1, faults=1, kinds=Faults.OF_NODES | Faults.CANCELLATIONS)
 
@@ -40,7 +41,7 @@ def compare(monkeypatch):
 
     def compare(size, names):
         sequential = {
-            name: SequentialRuns(LATE_PROGRAMS[name], size.world, size.semantics) for name in names if size.runs(name)
+            name: SequentialRuns(LATE_PROGRAMS[name], size.world, REPAIRED) for name in names if size.runs(name)
         }
         seen = defaultdict(set)
         rewound, extensions = [], []

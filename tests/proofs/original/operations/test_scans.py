@@ -9,10 +9,9 @@ from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
 from hammer2_proofs.original.operations.search import Script, World
 from hammer2_spec.original.cluster_rules import chains_of
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
 from hammer2_spec.vocabulary import KEY_MAX, Error, Lookup
 
-BOTH_WAYS_TO_REJOIN = pytest.mark.parametrize("semantics", [REPAIRED, REPAIRED], ids=["repaired-2", "repaired-3"])
 SLOW = [Slow(()), *(Slow((node,), pace) for node in range(3) for pace in Pace)]
 
 
@@ -25,13 +24,13 @@ class OneEpisode:
         self.lost_node = self.cancels = self.ends_episode = lambda *_: None
 
 
-def served_keys(slow, keys, damaged, indirect, semantics):
+def served_keys(slow, keys, damaged, indirect):
     """Scan with a second reference, which must follow the members. ``slow`` is None for the sequential runner."""
     world = World((NodeSpec(keys=keys, indirect=indirect),) * 3, 3)
     if slow is None:
-        client = Client(world.specs, 3, semantics, Script())
+        client = Client(world.specs, 3, REPAIRED, Script())
     else:
-        client = LateRun(world, semantics, OneEpisode(slow))
+        client = LateRun(world, REPAIRED, OneEpisode(slow))
     for node in client.model.nodes:
         for element in node.elements():
             if (node.number, element.bref.key) in damaged:
@@ -59,19 +58,17 @@ def served_keys(slow, keys, damaged, indirect, semantics):
         pytest.param((1, 2, 4), True, marks=pytest.mark.long),
     ],
 )
-@BOTH_WAYS_TO_REJOIN
-def test_every_set_of_damaged_elements(slow, keys, indirect, semantics):
+def test_every_set_of_damaged_elements(slow, keys, indirect):
     copies = list(product(range(3), keys))
     for choice in product([False, True], repeat=len(copies)):
         damaged = {copy for copy, is_damaged in zip(copies, choice, strict=True) if is_damaged}
         expected = [key for key in keys if sum((node, key) in damaged for node in range(3)) <= 1]
-        assert served_keys(slow, keys, damaged, indirect, semantics) == expected, damaged
+        assert served_keys(slow, keys, damaged, indirect) == expected, damaged
 
 
-@BOTH_WAYS_TO_REJOIN
-def test_a_member_does_not_start_again_after_the_last_of_all_keys(semantics):
+def test_a_member_does_not_start_again_after_the_last_of_all_keys():
     keys = (1, KEY_MAX)
-    assert served_keys(Slow((2,)), keys, {(0, KEY_MAX)}, indirect=False, semantics=semantics) == [*keys]
+    assert served_keys(Slow((2,)), keys, {(0, KEY_MAX)}, indirect=False) == [*keys]
 
 
 def after_an_unreadable_directory(semantics):
@@ -82,13 +79,13 @@ def after_an_unreadable_directory(semantics):
 
 
 @pytest.mark.parametrize(
-    ("semantics", "keys", "error"), [(REPAIRED, [1, 2], Error.INCOMPLETE), (REPAIRED, [1, 2, 60], 0)]
+    ("semantics", "keys", "error"), [(all_but(*ACROSS_CALLS), [1, 2], Error.INCOMPLETE), (REPAIRED, [1, 2, 60], 0)]
 )
-def test_a_member_that_missed_the_start_of_a_scan_joins_it_only_under_repaired_3(semantics, keys, error):
+def test_a_member_that_missed_the_start_of_a_scan_joins_it_only_with_the_repairs_across_calls(semantics, keys, error):
     client, parent = after_an_unreadable_directory(semantics)
     assert (client.scan(parent), parent.error) == (keys, error)
 
 
-def test_a_scan_by_lookups_counts_that_member_again():
-    client, parent = after_an_unreadable_directory(REPAIRED)
+def test_a_scan_by_lookups_counts_that_member_again_without_them():
+    client, parent = after_an_unreadable_directory(all_but(*ACROSS_CALLS))
     assert (client.scan(parent, by_key=True), parent.error) == ([1, 2, 60], 0)

@@ -1,4 +1,4 @@
-"""The induction for the marks can fail, is claimed only for repaired-3, and models late members as they run."""
+"""The induction for the marks can fail, is claimed only with all repairs, and models late members as they run."""
 
 from itertools import permutations, product
 from pathlib import Path
@@ -15,7 +15,7 @@ from hammer2_proofs.original.votes import mark_model
 from hammer2_proofs.original.votes.__main__ import prove_group
 from hammer2_proofs.original.votes.mark_proofs import FAMILY, obligations
 from hammer2_proofs.support.pieces import NotPassed
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.original.semantics import REPAIRED, all_but
 from hammer2_spec.original.votes.marks import PROPERTIES, Event, Kind, State
 from hammer2_spec.vocabulary import PfsType
 
@@ -41,15 +41,14 @@ def test_a_wrong_variant_is_refuted_with_a_small_counterexample(name):
 
 @pytest.mark.slow
 def test_the_step_says_how_to_reproduce_a_refutation():
-    with BUGS["no node is marked"].injected(), pytest.raises(NotPassed, match="--semantics repaired-3 'node-marks: "):
+    with BUGS["no node is marked"].injected(), pytest.raises(NotPassed, match="prove 'node-marks: "):
         prove_group(FAMILY)
 
 
-@pytest.mark.parametrize("name", [FAMILY, "operation-votes: lemma: repaired_3"])
-def test_only_repaired_3_has_the_obligations(name):
-    assert proving.obligations([name], REPAIRED, lift=False)
-    with pytest.raises(ValueError, match="--semantics repaired-3"):
-        proving.obligations([name], REPAIRED, lift=False)
+def test_only_the_repaired_code_has_the_obligations():
+    assert proving.obligations([FAMILY], lift=False)
+    with pytest.raises(ValueError, match="--semantics repaired"):
+        proving.obligations([FAMILY], all_but("marked_nodes"), lift=False)
 
 
 class Postponing(Sequential):

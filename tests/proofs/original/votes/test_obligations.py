@@ -116,7 +116,7 @@ def test_a_counterexample_of_a_wrong_outline_is_not_reported_as_one_of_the_opera
 
 def test_the_properties_are_not_offered_for_the_original():
     assert len(proving.obligations(["operation-votes: parent: two_clients"], REPAIRED, lift=False)) == 1
-    with pytest.raises(ValueError, match="operation-votes needs --semantics repaired-2"):
+    with pytest.raises(ValueError, match="operation-votes.* need --semantics repaired"):
         proving.obligations(["operation-votes: parent: two_clients"], SEED, lift=False)
 
 

@@ -1,6 +1,5 @@
 """The step `votes`: its random runs of the real operations, and its verdicts."""
 
-import re
 from collections import Counter
 from itertools import islice
 from pathlib import Path
@@ -39,7 +38,7 @@ def test_the_step_fails_on_a_bug_that_needs_a_large_cluster(name):
     with BUGS[name].injected():
         result = CliRunner().invoke(step.main)
     assert result.exit_code == 1
-    assert re.search("votes, repaired-[23]: violated: ", result.stdout)
+    assert "votes: violated: " in result.stdout
 
 
 @pytest.mark.parametrize(
@@ -53,10 +52,10 @@ def test_the_step_fails_on_a_bug_that_needs_a_large_cluster(name):
     ids=["a mark is no error", "no new vote", "no member rejoins", "a write marks nobody"],
 )
 @pytest.mark.slow
-def test_the_runs_find_a_bug_that_needs_repaired_3(function, old, new, call):
+def test_the_runs_find_a_bug_in_the_repairs_across_calls(function, old, new, call):
     runs = (run for run in islice(comparison.random_runs(DEFAULT_SEED), step.RUNS) if run.situation.call == call)
     with injected(Edit(f"hammer2_cluster.original.{function}", old, new)):
-        assert next(filter(None, map(comparison.failure_in, runs))).repairs == "repaired-3"
+        assert any(map(comparison.failure_in, runs))
 
 
 UNREAD = "unread = members_to_load(on, cluster)"
@@ -80,18 +79,19 @@ if on.semantics.marked_nodes and refusal(clusters[0], granted) and clusters[0].l
             "not self._slots_with(Effect.WHOLE, Effect.RUNNING) - marked",
             "True",
         ),
+        Edit("hammer2_cluster.original.data:members_to_load", "chain.flags & ChainFlag.MODIFIED", "False"),
     ],
     ids=[
         "a load drops members",
         "a refused write waits for its deadline",
         "an accepted write withdraws its queued steps",
+        "a load ignores which members are modified, which the marks hide from the step operations",
     ],
 )
 @pytest.mark.slow
 def test_no_expected_value_follows_a_wrong_result(edit):
     with injected(edit):
-        failure = first_failure(step.RUNS, DEFAULT_SEED)
-    assert failure.repairs == "repaired-3"
+        assert first_failure(step.RUNS, DEFAULT_SEED)
 
 
 def test_a_wrong_outline_is_found_with_few_nodes():

@@ -26,7 +26,6 @@ from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.semantics import describe
 
 _KINDS: Final = {
     Faults.DISCONNECTS: "disconnect",
@@ -52,8 +51,6 @@ def bounds_of(size: Size) -> str:
     bounds.append(f"up to {size.faults} × {_KINDS[size.kinds]}" if size.faults else "no fault")
     if size.program:
         bounds.append(f"only {size.program!r}")
-    if size.as_in_the_store:
-        bounds.append("under repaired-2")
     used = size._replace(alike_faults=size.alike_faults and size.faults > 1)
     heuristics = [text for name, text in _HEURISTICS.items() if getattr(used, name)]
     return ", ".join(bounds) + (f" ({'; '.join(heuristics)})" if heuristics else "")
@@ -86,7 +83,7 @@ def search_size(size: Size, programs: Mapping[str, Program], *, deep: bool, keep
         if violation := result.violation:
             text = report(size, result, deep=deep)
             if not keep_going:
-                raise NotPassed(f"{text}\nlate nodes, {describe(size.semantics)}: {violation}")
+                raise NotPassed(f"{text}\nlate nodes: {violation}")
             reports.setdefault((violation.rule, violation.operation), text)
     return Searched(runs, reports)
 
@@ -120,10 +117,9 @@ def verify(
         print(failure)
         return failure.status
     print("Heuristic reductions of every size:", *REDUCTIONS, sep="\n  ")
-    repairs = " and ".join(sorted({describe(size.semantics) for size in sizes}))
     restriction = f"only a sample, seed {DEFAULT_SEED}: " if quick else ""
     print(
-        f"{restriction}late nodes, {repairs}: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
+        f"{restriction}late nodes: {counted(len(violated), 'violation')} in {counted(total, 'run')}; "
         f"programs: {len(programs)}, "
         f"worlds: {len({size.name for size in sizes})}; {cpu_seconds() - began:.0f} CPU-seconds"
     )

@@ -21,7 +21,7 @@ from hammer2_proofs.original.operations.lateness.rewinding import RewindingRun
 from hammer2_proofs.original.operations.lateness.sequential import NO_EXCEPTION, Program, Record
 from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 
 Choice = TypeVar("Choice")
@@ -68,13 +68,6 @@ class Size(NamedTuple):
     """A heuristic: an episode is varied only until the sequential run drops a node that its first vote has trusted."""
     program: str | None = None
     """The only program to run. None stands for all but the retry, which needs nodes that are in sync."""
-    as_in_the_store: bool = False
-    """Whether to run repaired-2. The later repairs make up for some bugs in code on which the store relies."""
-
-    @property
-    def semantics(self) -> Semantics:
-        """The repairs in force."""
-        return REPAIRED if self.as_in_the_store else REPAIRED
 
     def runs(self, program: str) -> bool:
         """Return whether a program belongs to this size."""
@@ -336,7 +329,7 @@ def search(size: Size, programs: Mapping[str, Program]) -> Iterator[Result]:
         if not size.runs(name):
             continue
         try:
-            sequential = SequentialRuns(program, size.world, size.semantics)
+            sequential = SequentialRuns(program, size.world, REPAIRED)
         except Violation as violation:
             yield Result(name, None, violation, "in its sequential run")
             continue

@@ -21,15 +21,7 @@ ONE_OF_EACH_KIND: Final = (
 )
 """The uneven worlds of the default search."""
 
-_AS_IN_THE_STORE: Final = (
-    "three masters, the last has a key too many",
-    "three masters with embedded data",
-    "three masters and a slave",
-    "a soft slave and a soft master",
-)
-"""Those that it runs under repaired-2."""
-
-_UNEVEN_SIZES: Final = [Size(name, calls=2, as_in_the_store=name in _AS_IN_THE_STORE) for name in ONE_OF_EACH_KIND]
+_UNEVEN_SIZES: Final = [Size(name, calls=2) for name in ONE_OF_EACH_KIND]
 _ONE_FAULT: Final = Size("three masters", calls=2, faults=1)
 _WITH_SLAVES: Final = Size(
     "four masters, and slaves behind and ahead",
@@ -41,7 +33,7 @@ _WITH_SLAVES: Final = Size(
 )
 _SOFT_MASTERS: Final = Size("two soft masters", calls=1, faults=1, whole_clusters=True)
 _FIVE_MASTERS: Final = Size("five masters with block tables", calls=1, faults=2, whole_clusters=True)
-_FIVE_BAD_ANSWERS: Final = _FIVE_MASTERS._replace(kinds=Faults.BAD_ANSWERS, as_in_the_store=True)
+_FIVE_BAD_ANSWERS: Final = _FIVE_MASTERS._replace(kinds=Faults.BAD_ANSWERS)
 _TWO_MASTERS: Final = Size("two masters", calls=1, faults=2, whole_clusters=True)  # every node may fail
 _TWO_BAD_BLOCKS: Final = Size("three masters", calls=2, faults=2, kinds=Faults.BAD_ANSWERS, alike_faults=False)
 _SCAN: Final = _TWO_BAD_BLOCKS._replace(name="three masters with three keys", program=BOUNDED_SCAN)
@@ -53,21 +45,19 @@ DEFAULT: Final = (
     _TWO_MASTERS,
     _ONE_FAULT._replace(calls=1),
     *(_ONE_FAULT._replace(program=program) for program in ("create", "move after a modify", "with more references")),
-    _ONE_FAULT._replace(calls=1, as_in_the_store=True),
-    _ONE_FAULT._replace(program="edit the root", as_in_the_store=True),
+    _ONE_FAULT._replace(program="edit the root"),
     Size("three masters", calls=1, faults=1, kinds=Faults.CANCELLATIONS, whole_clusters=True),
     Size("three masters of which none agree", calls=1, faults=1, kinds=Faults.DISCONNECTS),
     _WITH_SLAVES._replace(calls=1),
     *(_WITH_SLAVES._replace(program=program) for program in ("edit", "load")),
     _SOFT_MASTERS,
-    _SOFT_MASTERS._replace(kinds=Faults.DISCONNECTS, as_in_the_store=True),
+    _SOFT_MASTERS._replace(kinds=Faults.DISCONNECTS),
     _FIVE_BAD_ANSWERS._replace(faults=1),
     _FIVE_BAD_ANSWERS._replace(program="create"),
     _TWO_BAD_BLOCKS._replace(program="look across the end of a block"),
     _SCAN,
-    _SCAN._replace(calls=1, episodes=2, as_in_the_store=True),
+    _SCAN._replace(calls=1, episodes=2),
     _RETRY,
-    _RETRY._replace(as_in_the_store=True),
 )
 SAMPLE: Final = (_TWO_MASTERS, *drawn_and_rest(_UNEVEN_SIZES, one_in=5)[0])
 """The sizes with which every search begins, and all that ``--quick`` searches."""
@@ -76,9 +66,8 @@ DEEP: Final = (
     _ONE_FAULT,
     _WITH_SLAVES,
     _FIVE_BAD_ANSWERS,
-    _ONE_FAULT._replace(as_in_the_store=True),
     _FIVE_MASTERS,
-    _SCAN._replace(episodes=2, as_in_the_store=True),
+    _SCAN._replace(episodes=2),
     Size("three masters", calls=20, paces=tuple(Pace), shared_episodes=False),
     Size("three masters", calls=2, episodes=3),
     *(Size(name, calls=3) for name in UNEVEN),
