@@ -82,7 +82,8 @@ def _difference_from_the_outline(
         in_the_model = "rules this write out" if modelled is None else f"has {sorted(modelled)}"
         return MARKS, f"  in the end the marked nodes are {sorted(aftermath.marked)}, but the model {in_the_model}"
     expected = with_its_differences(run.situation, run.marked, expected, aftermath.disconnected)
-    real = [decision for decision in real if decision.name not in with_other_arguments(run.situation)]
+    uncompared = with_other_arguments(run.situation, modelled)
+    real = [decision for decision in real if decision.name not in uncompared]
     if result != expected:
         return OUTLINE, described_result("its outline", run.as_outlined(), lambda _: expected)
     difference = first_difference(real, outlined, len(run.situation.nodes))

@@ -88,11 +88,10 @@ def with_its_differences(s: Situation, marked: set[int], outlined: Result, disco
         return outlined._replace(members=_without(given_slots(s), marked | _failed_members(s)))
     if s.call not in STEPS:
         return outlined
-    step = STEPS[s.call](as_outlined(s, marked))
     if outlined.end == End.SERVED:  # if a super-root has served it, a group may have the write only on late members
-        return outlined._replace(
-            members=_without(outlined.members, _lacking(s, outlined.used | step.writes & step.late))
-        )
+        *_, late = _effects(s, marked, disconnected)
+        return outlined._replace(members=_without(outlined.members, _lacking(s, outlined.used | late)))
+    step = STEPS[s.call](as_outlined(s, marked))
     lacking = _lacking(s, outlined.used)
     if _is_given_up(s, step, disconnected):
         return outlined._replace(is_decided=step.is_in_time)
@@ -133,23 +132,27 @@ def _is_given_up(s: Situation, step: Step, disconnected: set[int]) -> bool:
     return s.call != Call.MODIFY and bool(soft) and soft <= step.removed
 
 
-def with_other_arguments(s: Situation) -> tuple[str, ...]:
-    """Return the decisions that the operation may call with other arguments than the outline does."""
+def with_other_arguments(s: Situation, marked: set[int]) -> tuple[str, ...]:
+    """Return the decisions that the operation may call with other arguments than the outline does.
+
+    marked: the marks in the end. Marks, and members that a write skips for their errors, change its last votes.
+    """
     if s.call in STEPS:
-        return "to_mark", "is_decided", "followed", "write_error"
+        is_as_outlined = not (marked or _failed_members(s) or _is_given_up(s, STEPS[s.call](s), set()))
+        return ("to_mark",) if is_as_outlined else ("to_mark", "is_decided", "followed", "write_error")
     return ("sources",) if s.call == Call.LOAD and tid_of_the_focus(s) is None else ()
 
 
 def modelled_marks(s: Situation, marked: set[int], outlined: Result, disconnected: set[int]) -> set[int] | None:
     """Return the marks that the model leaves after the outline's write, or None if it rules that write out."""
     expected = marked.copy()
-    alike = (0,) * len(s.nodes)
+    alike, turns = (0,) * len(s.nodes), tuple(range(len(s.nodes)))
     for nodes in _groups(s):
         failure = Event(Kind.DISCONNECT_OR_FAILED_FLUSH, disconnected & nodes, set(), set(), set(), alike, alike, 0)
         state = mark_model.after(State(nodes, marked & nodes, set(), alike, nodes), failure)
         if s.call in MARKING:
             whole, damaged, late = (nodes & each for each in _effects(s, marked, disconnected))
-            write = Event(Kind.REFUSED_WRITE, nodes, whole, damaged, late, alike, alike, 0)
+            write = Event(Kind.REFUSED_WRITE, nodes, whole, damaged, late, turns, alike, 0)
             if outlined.end == End.SERVED and outlined.focus in nodes:
                 write = write._replace(kind=Kind.ACCEPTED_WRITE)
             elif outlined.end != End.SERVED and s.call in CREATIONS:  # a scripted node can always undo it
@@ -162,10 +165,11 @@ def modelled_marks(s: Situation, marked: set[int], outlined: Result, disconnecte
 
 
 def _effects(s: Situation, marked: set[int], disconnected: set[int]) -> tuple[set[int], set[int], set[int]]:
-    """Return the nodes that take the whole write, those that it damages, and the late ones among both."""
+    """Return the nodes that take the whole write, those that it damages, and those that get it late."""
     step = STEPS[s.call](as_outlined(s, marked))
     written = step.writes - marked - disconnected - _failed_members(s)
+    late = step.begun.sent & step.late - marked - disconnected
     if not step.used:  # the queued steps are withdrawn
-        written -= step.late
+        written, late = written - step.late, set()
     damaged = {i for i in written if s.nodes[i].error}
-    return step.used | (written - damaged), damaged, written & step.late
+    return step.used | (written - damaged), damaged, late

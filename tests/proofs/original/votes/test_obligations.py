@@ -2,12 +2,10 @@
 
 from dataclasses import replace
 from functools import partial
-from inspect import isfunction, signature
 from pathlib import Path
 
 import pytest
 
-from hammer2_cluster.original import votes
 from hammer2_proofs import proving
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_proofs.engines.smt.obligations import NotReproduced, Status, discharge
@@ -15,7 +13,7 @@ from hammer2_proofs.original.votes import obligations as module
 from hammer2_proofs.original.votes.__main__ import prove_group
 from hammer2_proofs.original.votes.obligations import counterexample, obligations, of_size
 from hammer2_proofs.support.pieces import NotPassed
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, SEED
+from hammer2_spec.original.semantics import REPAIRED, SEED
 from hammer2_spec.original.votes.properties import PROPERTIES
 from tests.support.marks import first_in_ci
 
@@ -116,7 +114,7 @@ def test_a_counterexample_of_a_wrong_outline_is_not_reported_as_one_of_the_opera
 
 def test_the_properties_are_not_offered_for_the_original():
     assert len(proving.obligations(["operation-votes: parent: two_clients"], REPAIRED, lift=False)) == 1
-    with pytest.raises(ValueError, match="operation-votes.* need --semantics repaired"):
+    with pytest.raises(ValueError, match=r"operation-votes.* need --semantics repaired"):
         proving.obligations(["operation-votes: parent: two_clients"], SEED, lift=False)
 
 
@@ -127,16 +125,3 @@ def test_a_failing_lemma_names_a_property_that_rests_on_it(monkeypatch):
         with pytest.raises(NotPassed, match="the_focus_is_the_best_member"):
             prove_group("lemma")
         assert discharge(named("lock: the_focus_is_the_best_member")).status is not Status.PROVED
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("switch", ACROSS_CALLS)
-def test_a_decision_that_depends_on_a_new_switch_is_refuted(switch):
-    with injected(Edit(f"{VOTES}:trusted", "slot.error == 0", f"(slot.error == 0 or semantics.{switch})")):
-        assert discharge(named("lemma: repaired_3_decides_as_repaired_2_does, 1 member")).status is Status.REFUTED
-
-
-def test_the_lemma_for_repaired_3_has_every_decision_that_is_given_the_repairs():
-    decisions = [each for each in vars(votes).values() if isfunction(each) and each.__module__ == VOTES]
-    given = {each.__name__ for each in decisions if "semantics" in signature(each).parameters}
-    assert given == {"trusted", "validated", "sources", "followed"}

@@ -20,6 +20,7 @@ from hammer2_proofs.original.votes.mutation import result_of
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_spec.original.votes.situation import Call, End
+from hammer2_spec.vocabulary import PfsType
 
 BUGS = read_bugs(Path(__file__).with_name("large_bugs.toml"))
 
@@ -92,6 +93,14 @@ if on.semantics.marked_nodes and refusal(clusters[0], granted) and clusters[0].l
 def test_no_expected_value_follows_a_wrong_result(edit):
     with injected(edit):
         assert first_failure(step.RUNS, DEFAULT_SEED)
+
+
+@pytest.mark.slow
+def test_a_pfs_with_a_super_root_among_its_nodes_does_as_outlined_too():
+    """A super-root can serve an edit that the masters take only later, or never."""
+    runs = (run for run in comparison.random_runs(1) if run.situation.call == Call.MODSYNC)
+    mixed = (run for run in runs if {PfsType.SUPROOT, PfsType.MASTER} <= {*run.situation.roster.types})
+    assert not any(map(comparison.failure_in, islice(mixed, 100)))
 
 
 def test_a_wrong_outline_is_found_with_few_nodes():
