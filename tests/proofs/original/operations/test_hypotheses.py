@@ -19,9 +19,9 @@ TERMS = "hammer2_spec.original.votes.terms"
     [
         (Edit(f"{TERMS}:_is_well_formed", "s.flags & ACCESS", "s.flags"), "lock"),
         (Edit(f"{TERMS}:is_counted", "len(masters) <= roster.nmasters", "len(masters) < roster.nmasters"), "lock"),
-        (Edit(f"{TERMS}:_suits_its_call", "WITH_A_LOST_FOCUS", "(Call.MODSYNC, Call.LOAD)"), "climb"),
+        (Edit(f"{TERMS}:_suits_its_call", "WITH_A_LOST_FOCUS", "()"), "edit"),
     ],
-    ids=["only access flags", "a spare master", "no parent of a lost focus"],
+    ids=["only access flags", "a spare master", "no call with a lost focus"],
 )
 @pytest.mark.slow
 def test_a_hypothesis_that_real_calls_break_fails_the_search_for_late_nodes(edit, program):

@@ -17,7 +17,7 @@ from hammer2_cluster.original import snapshot as snapshots
 from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_oracle.operations.counterexamples import STORED, all_other_repairs, set_with
+from hammer2_oracle.operations.counterexamples import STORED
 from hammer2_oracle.operations.kind import KIND, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
@@ -27,11 +27,12 @@ from hammer2_proofs.original.operations import search as search_module
 from hammer2_proofs.original.operations.__main__ import MAX_QUESTIONS, is_small
 from hammer2_proofs.original.operations.chain_model import QUESTIONS
 from hammer2_proofs.original.operations.client import Client, Violation
+from hammer2_proofs.original.operations.judge import LoggingRunner
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, cases, search
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
+from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, all_but
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
 
 ONLY_A_RESULT = {"reported_delete"}
@@ -74,8 +75,10 @@ def test_snapshot_taken_twice_on_one_node_is_not_a_quorum(monkeypatch: pytest.Mo
 
     at_a_node = snapshots._snapshot_at  # noqa: SLF001 - injects a bug below the operation
     monkeypatch.setattr(snapshots, "_snapshot_at", at_the_first_node)
-    every = cases({"snapshot": PROGRAMS["snapshot"]}, {"two masters": WORLDS["two masters"]})
-    assert [broken.rule for broken in search(every, REPAIRED, 0, Coverage())] == ["A snapshot is on a quorum"]
+    client = Client(WORLDS["two masters"].specs, 2, REPAIRED, Script())
+    client.on = LoggingRunner(client.model, REPAIRED, client.model.notes)  # a costly contract would fail first
+    with pytest.raises(Violation, match="A snapshot is on a quorum"):
+        PROGRAMS["snapshot"](client)
 
 
 @pytest.mark.long
@@ -106,8 +109,8 @@ def stored() -> dict[str, Trace]:
 def test_stored_counterexample_replays_without_its_repair_and_diverges_with_it(repair: str) -> None:
     trace = stored()[repair]
     assert trace.id.startswith(next(f"{n} {repair}:" for n, finding in FINDINGS.items() if finding.repair == repair))
-    assert check_trace(trace, all_other_repairs(repair)) is None
-    assert (check_trace(trace, set_with(repair)) is None) == (repair in ONLY_A_RESULT)
+    assert check_trace(trace, all_but(repair)) is None
+    assert (check_trace(trace, REPAIRED) is None) == (repair in ONLY_A_RESULT)
 
 
 def locked_top(semantics: Semantics) -> tuple[Client, Cluster]:
@@ -350,7 +353,7 @@ def after_a_write_that_node_0_has_missed(world="three masters"):
 def test_a_load_from_a_member_that_has_missed_the_last_write_is_reported():
     state = after_a_write_that_node_0_has_missed()
     any_member = Edit("hammer2_cluster.original.votes:sources", "return members & modified", "return members")
-    state.client.on = Waiving(state.client.on.chains, REPAIRED, [Kind.POSTCONDITION])
+    state.client.on = Waiving(state.client.on.chains, all_but("marked_nodes"), [Kind.POSTCONDITION])
     with injected(any_member), pytest.raises(Violation, match="returns the last accepted write"):
         state.client.load(state.child)
 
