@@ -15,10 +15,11 @@ from hammer2_cluster.runners.simulated import Simulation
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses
+from hammer2_proofs.original.operations.judge import PERVASIVE
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, World, cases, search
 from hammer2_spec.original.decision.configuration import Configuration
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.original.semantics import REPAIRED, all_but
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, KEY_MAX, Lookup, PfsType, Resolve
 
 CACHES: Final = {
@@ -121,4 +122,5 @@ def counterexamples(coverage: Coverage) -> Iterator[Counterexample]:
         found = [*search(sequential, REPAIRED, 1, coverage), *search(without_faults, REPAIRED, 0, coverage)]
     yield from found
     miscounted = {"two masters that count as one": World((NodeSpec(keys=(1,)), NodeSpec(keys=(2,))), 1)}
-    yield from search(cases({"find one of two winners": find_one_of_two_winners}, miscounted), REPAIRED, 0, coverage)
+    two_winners = cases({"find one of two winners": find_one_of_two_winners}, miscounted)
+    yield from search(two_winners, all_but(*PERVASIVE), 0, coverage)  # with counted_masters, only one can win

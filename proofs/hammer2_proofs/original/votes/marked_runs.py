@@ -169,7 +169,9 @@ def _effects(s: Situation, marked: set[int], disconnected: set[int]) -> tuple[se
     step = STEPS[s.call](as_outlined(s, marked))
     written = step.writes - marked - disconnected - _failed_members(s)
     late = step.begun.sent & step.late - marked - disconnected
-    if not step.used:  # the queued steps are withdrawn
+    # A disconnect marks no node outside the groups, so such a focus of modsync still counts as having the edit.
+    keeps_its_edit = s.call == Call.MODSYNC and s.focus is not None and s.focus not in set().union(*_groups(s))
+    if not (step.used or keeps_its_edit):  # the queued steps are withdrawn
         written, late = written - step.late, set()
     damaged = {i for i in written if s.nodes[i].error}
     return step.used | (written - damaged), damaged, late

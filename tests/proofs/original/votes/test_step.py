@@ -33,6 +33,11 @@ def test_each_call_is_served_and_refused_in_large_clusters():
     assert ends[Call.LOOKUP, End.NOTHING] > 0
 
 
+@pytest.mark.slow
+def test_the_runs_pass_without_a_bug():
+    assert first_failure(step.RUNS, DEFAULT_SEED) is None
+
+
 @pytest.mark.parametrize("name", BUGS)
 @pytest.mark.slow
 def test_the_step_fails_on_a_bug_that_needs_a_large_cluster(name):
