@@ -5,6 +5,7 @@ member up, and the real operation must reproduce it. Without one, the property i
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any, Final, NamedTuple
@@ -31,6 +32,7 @@ from hammer2_proofs.original.votes.inputs import any_roster, any_situation, doma
 from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_proofs.support.words import counted
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, Semantics, all_but
 from hammer2_spec.original.votes import properties
 from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES, Property
 from hammer2_spec.original.votes.situation import End
@@ -43,6 +45,7 @@ ONLY_TESTED: Final = (
     "and the refusal to replace a soft master"
 )
 """The parts of the operations that the outlines lack."""
+HIDDEN: Final = "  A repair across calls hides the fault in this run. Without those, the operation breaks the property."
 SIZES: Final = range(1, MAXCLUSTER + 1)
 SEARCH_SECONDS: Final = 10
 """The CPU time for a counterexample of one size. It can turn undecided into refuted, but never into proved."""
@@ -243,7 +246,13 @@ def of_size(operation: str, prop: Property, count: int) -> Obligation:
     def reproduce(read: Read) -> str:
         situations: list[Any] = [read(run.situation) for run in claims.runs(prop)]
         text = prop.sentence + "\n" + "\nand in the second situation: ".join(map(described, situations))
-        return confirmed(lambda: prop.holds(*(part for s in situations for part in (s, replay(s)))), text)
+
+        def holds_under(semantics: Semantics) -> bool:
+            return prop.holds(*(part for s in situations for part in (s, replay(s, semantics=semantics))))
+
+        with suppress(NotReproduced):
+            return confirmed(partial(holds_under, REPAIRED), text)
+        return confirmed(partial(holds_under, all_but(*ACROSS_CALLS)), f"{text}\n{HIDDEN}")
 
     given = *hypotheses, *ranges, truth(Lifter().lift(is_counted, any_roster(count)))
     search = Obligation(prop.holds.__name__, given, goal, reproduce, z3_options=MOSTLY_BOOLEAN)

@@ -13,7 +13,7 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.votes.scripted import Chains, Client
 from hammer2_spec.original.decision.configuration import ABSENT
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.original.semantics import REPAIRED, Semantics
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
 from hammer2_spec.original.votes.terms import ACCESS, SEARCHES
 from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, KEY_MAX, ChainFlag, PfsType
@@ -31,9 +31,9 @@ class Aftermath(NamedTuple):
     marked: set[int]
 
 
-def replay(situation: Situation, marked: Collection[int] = ()) -> Result:
+def replay(situation: Situation, marked: Collection[int] = (), semantics: Semantics = REPAIRED) -> Result:
     """Return the result of the real operation. Raises whatever that raises."""
-    return Replay(situation, marked).result()
+    return Replay(situation, marked, semantics).result()
 
 
 def observable(result: Result, call: int) -> Result:
@@ -48,11 +48,11 @@ def observable(result: Result, call: int) -> Result:
 class Replay:
     """One run, with the two clusters of its situation."""
 
-    def __init__(self, situation: Situation, marked: Collection[int]) -> None:
+    def __init__(self, situation: Situation, marked: Collection[int], semantics: Semantics = REPAIRED) -> None:
         """marked: the nodes that earlier calls have marked."""
         self._situation = situation
         self._chains = Chains(situation)
-        self._on = Client(self._chains, REPAIRED)
+        self._on = Client(self._chains, semantics)
         self._first_marked = set(marked)
         self._marked = set() if self._chains.pfs is None else self._chains.pfs.behind
         self._marked.update(self._first_marked)

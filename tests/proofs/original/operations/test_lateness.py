@@ -18,7 +18,9 @@ from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Fa
 from hammer2_proofs.original.operations.lateness.sequential import SequentialRun
 from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_proofs.original.votes.comparison import RUNS, first_failure
+from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
 
 BUGS = read_bugs(Path(__file__).with_name("late_bugs.toml"))
 
@@ -27,10 +29,51 @@ def run(program, world, *options):
     return CliRunner().invoke(main, ["--world", world, "--program", program, *options])
 
 
+BREAK_ANOTHER_RULE = [
+    "modsync counts the members that it has not asked",
+    "modsync leaves out a member",
+    "a late member that is behind is written",
+]
+"""With the marks, the search finds these bugs by another rule."""
+FOUND_BY_THE_VOTES = [
+    "only the first member that has failed leaves",
+    "a late member that cannot read is kept",
+    "a search goes on without a new vote after the loss of its focus",
+]
+HIDDEN = [
+    *FOUND_BY_THE_VOTES,
+    "a late member that has failed a write stays",
+    "a late slave leaves because it is not written",
+    "a load before any vote takes the fastest of several versions",
+]
+"""The repairs across calls make up for these bugs, in all runs of the search."""
+
+
+def leave_out_the_repairs_across_calls(monkeypatch):
+    monkeypatch.setattr(f"{Size.__module__}.REPAIRED", all_but(*ACROSS_CALLS))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", BREAK_ANOTHER_RULE)
+def test_a_bug_fails_the_step_with_the_marks_too(name):
+    with injected(*BUGS[name].edits):
+        assert run(*BUGS[name].check.split("; ")).exit_code == 1
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", FOUND_BY_THE_VOTES)
+def test_a_hidden_bug_fails_the_step_votes(name):
+    with injected(*BUGS[name].edits):
+        assert first_failure(RUNS, DEFAULT_SEED)
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("name", BUGS)
-def test_a_bug_violates_its_rule(name):
+def test_a_bug_violates_its_rule(name, monkeypatch):
     """`make verify` shows that these searches pass without the bug."""
+    if name in (*BREAK_ANOTHER_RULE, *HIDDEN):
+        leave_out_the_repairs_across_calls(monkeypatch)
+        assert BUGS[name].shows not in run(*BUGS[name].check.split("; "), "--keep-going").stdout
     with injected(*BUGS[name].edits):
         result = run(*BUGS[name].check.split("; "), "--keep-going")
     assert result.exit_code == 1, result.output
@@ -52,7 +95,9 @@ PROMPT_NODES = "with the same answers from prompt nodes"
         ("look across the end of a block", "ascent:can_search", "_covers(block, beg, end)", "True"),
     ],
 )
-def test_a_member_that_is_lost_at_one_bad_block_is_missed_at_the_next(program, function, old, new):
+def test_a_member_that_is_lost_at_one_bad_block_is_missed_at_the_next(program, function, old, new, monkeypatch):
+    if old in ("item.resumes_at is not None", "(PfsType.MASTER, *SOFT_TYPES)"):  # those repairs keep the member anyway
+        leave_out_the_repairs_across_calls(monkeypatch)
     with injected(Edit(f"hammer2_cluster.original.{function}", old, new)):
         assert any(PROMPT_NODES in rule for rule in rules_broken_by(program))
 
