@@ -44,7 +44,6 @@ HIDDEN = [
     *FOUND_BY_THE_VOTES,
     "a late member that has failed a write stays",
     "a late slave leaves because it is not written",
-    "a load before any vote takes the fastest of several versions",
 ]
 """The repairs across calls make up for these bugs, in all runs of the search."""
 
@@ -73,7 +72,7 @@ def test_a_bug_violates_its_rule(name, monkeypatch):
     """`make verify` shows that these searches pass without the bug."""
     if name in (*BREAK_ANOTHER_RULE, *HIDDEN):
         leave_out_the_repairs_across_calls(monkeypatch)
-        assert BUGS[name].shows not in run(*BUGS[name].check.split("; "), "--keep-going").stdout
+        assert BUGS[name].shows not in run(*BUGS[name].check.split("; "), "--keep-going").stdout  # without the bug
     with injected(*BUGS[name].edits):
         result = run(*BUGS[name].check.split("; "), "--keep-going")
     assert result.exit_code == 1, result.output

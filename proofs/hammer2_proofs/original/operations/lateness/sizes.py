@@ -52,6 +52,7 @@ DEFAULT: Final = (
     *(_WITH_SLAVES._replace(program=program) for program in ("edit", "load")),
     _SOFT_MASTERS,
     _SOFT_MASTERS._replace(kinds=Faults.DISCONNECTS),
+    Size("two soft masters, the last is behind", calls=2, program="load"),
     _FIVE_BAD_ANSWERS._replace(faults=1),
     _FIVE_BAD_ANSWERS._replace(program="create"),
     _TWO_BAD_BLOCKS._replace(program="look across the end of a block"),

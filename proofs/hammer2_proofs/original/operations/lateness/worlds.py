@@ -30,6 +30,7 @@ UNEVEN: Final = {
     "three masters and a soft master": World((M, M, M, SOFT_MASTER), 3),
     "a soft slave and three masters": World((SOFT_SLAVE, M, M, M), 3),
     "two soft masters": WORLDS["two soft masters"],
+    "two soft masters, the last is behind": World((SOFT_MASTER, replace(SOFT_MASTER, tid=4)), 3),
     "a soft slave and a soft master": World((SOFT_SLAVE, SOFT_MASTER), 3),
 }
 """Worlds whose nodes differ from each other, or from the plain masters."""
