@@ -81,7 +81,7 @@ class LateCase(NamedTuple):
     def wrong_in(self) -> str | None:
         """Return the operation after which a rule is violated, if any."""
         try:
-            sequential = SequentialRuns(LATE_PROGRAMS[self.program], self.size.world, self.size.semantics)
+            sequential = SequentialRuns(LATE_PROGRAMS[self.program], self.size.world, REPAIRED)
         except Violation as violation:
             return violation.operation
         found, _ = run_once(sequential, PlannedSchedule(self.size, self.plan, set()))
