@@ -1,4 +1,4 @@
-"""Relating a real run under ``repaired-3`` to the proofs. All of this is tested by ``comparison``, and not proved.
+"""Relating a real run to the proofs. All of this is tested by ``comparison``, and not proved.
 
 The outlines know no marks. So a run with marks is compared with the outline in another situation, ``as_outlined``.
 The marks that it leaves are compared with those of ``mark_model``. Nothing here reads a real result.
@@ -22,7 +22,7 @@ MARKING = (Call.MODIFY, Call.MODSYNC, Call.RESIZE, Call.RENAME, Call.DELETE, *CR
 
 
 def as_outlined(s: Situation, marked: set[int]) -> Situation:
-    """Return the situation in which the outline does what the operation does under ``repaired-3`` with these marks."""
+    """Return the situation in which the outline does what the operation does with these marks."""
     s = s._replace(nodes=tuple(_with_a_mark(s.call, node) if i in marked else node for i, node in enumerate(s.nodes)))
     if marked and not s.error and s.call in (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT):
         s = _after_a_new_vote(s)
@@ -83,15 +83,16 @@ def _with_only_its_soft_masters(s: Situation) -> Situation:
 
 
 def with_its_differences(s: Situation, marked: set[int], outlined: Result, disconnected: set[int]) -> Result:
-    """Return the result of an outline, with the parts that ``repaired-3`` changes. marked: the marks at the start."""
+    """Return the result of an outline, with the effects of the repairs across calls. marked: those at the start."""
     if s.call == Call.LOAD and outlined.end == End.SERVED:  # the members that it ignores stay in the cluster
         return outlined._replace(members=_without(given_slots(s), marked | _failed_members(s)))
     if s.call not in STEPS:
         return outlined
-    lacking = _lacking(s, outlined.used)
-    if outlined.end == End.SERVED:
-        return outlined._replace(members=_without(outlined.members, lacking))
+    if outlined.end == End.SERVED:  # if a super-root has served it, a group may have the write only on late members
+        *_, late = _effects(s, marked, disconnected)
+        return outlined._replace(members=_without(outlined.members, _lacking(s, outlined.used | late)))
     step = STEPS[s.call](as_outlined(s, marked))
+    lacking = _lacking(s, outlined.used)
     if _is_given_up(s, step, disconnected):
         return outlined._replace(is_decided=step.is_in_time)
     if s.call not in CREATIONS:  # those are refused before they mark any node
@@ -117,7 +118,7 @@ def _groups(s: Situation) -> list[set[int]]:
 
 
 def _lacking(s: Situation, used: set[int]) -> set[int]:
-    """Return the nodes that lack a write which another node of their group has taken in time."""
+    """Return the nodes that lack a write which another node of their group has taken."""
     return {i for nodes in _groups(s) if nodes & used and s.call in MARKING for i in nodes - used}
 
 
@@ -131,23 +132,27 @@ def _is_given_up(s: Situation, step: Step, disconnected: set[int]) -> bool:
     return s.call != Call.MODIFY and bool(soft) and soft <= step.removed
 
 
-def with_other_arguments(s: Situation) -> tuple[str, ...]:
-    """Return the decisions that ``repaired-3`` may call with other arguments than the outline does."""
+def with_other_arguments(s: Situation, marked: set[int]) -> tuple[str, ...]:
+    """Return the decisions that the operation may call with other arguments than the outline does.
+
+    marked: the marks in the end. Marks, and members that a write skips for their errors, change its last votes.
+    """
     if s.call in STEPS:
-        return "to_mark", "is_decided", "followed", "write_error"
+        is_as_outlined = not (marked or _failed_members(s) or _is_given_up(s, STEPS[s.call](s), set()))
+        return ("to_mark",) if is_as_outlined else ("to_mark", "is_decided", "followed", "write_error")
     return ("sources",) if s.call == Call.LOAD and tid_of_the_focus(s) is None else ()
 
 
 def modelled_marks(s: Situation, marked: set[int], outlined: Result, disconnected: set[int]) -> set[int] | None:
     """Return the marks that the model leaves after the outline's write, or None if it rules that write out."""
     expected = marked.copy()
-    alike = (0,) * len(s.nodes)
+    alike, turns = (0,) * len(s.nodes), tuple(range(len(s.nodes)))
     for nodes in _groups(s):
         failure = Event(Kind.DISCONNECT_OR_FAILED_FLUSH, disconnected & nodes, set(), set(), set(), alike, alike, 0)
         state = mark_model.after(State(nodes, marked & nodes, set(), alike, nodes), failure)
         if s.call in MARKING:
             whole, damaged, late = (nodes & each for each in _effects(s, marked, disconnected))
-            write = Event(Kind.REFUSED_WRITE, nodes, whole, damaged, late, alike, alike, 0)
+            write = Event(Kind.REFUSED_WRITE, nodes, whole, damaged, late, turns, alike, 0)
             if outlined.end == End.SERVED and outlined.focus in nodes:
                 write = write._replace(kind=Kind.ACCEPTED_WRITE)
             elif outlined.end != End.SERVED and s.call in CREATIONS:  # a scripted node can always undo it
@@ -160,10 +165,13 @@ def modelled_marks(s: Situation, marked: set[int], outlined: Result, disconnecte
 
 
 def _effects(s: Situation, marked: set[int], disconnected: set[int]) -> tuple[set[int], set[int], set[int]]:
-    """Return the nodes that take the whole write, those that it damages, and the late ones among both."""
+    """Return the nodes that take the whole write, those that it damages, and those that get it late."""
     step = STEPS[s.call](as_outlined(s, marked))
     written = step.writes - marked - disconnected - _failed_members(s)
-    if not step.used:  # the queued steps are withdrawn
-        written -= step.late
+    late = step.begun.sent & step.late - marked - disconnected
+    # A disconnect marks no node outside the groups, so such a focus of modsync still counts as having the edit.
+    keeps_its_edit = s.call == Call.MODSYNC and s.focus is not None and s.focus not in set().union(*_groups(s))
+    if not (step.used or keeps_its_edit):  # the queued steps are withdrawn
+        written, late = written - step.late, set()
     damaged = {i for i in written if s.nodes[i].error}
-    return step.used | (written - damaged), damaged, written & step.late
+    return step.used | (written - damaged), damaged, late

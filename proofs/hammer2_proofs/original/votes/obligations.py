@@ -5,6 +5,7 @@ member up, and the real operation must reproduce it. Without one, the property i
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any, Final, NamedTuple
@@ -28,9 +29,10 @@ from hammer2_proofs.original.votes import outlines
 from hammer2_proofs.original.votes.abstraction import COUNTS, ON_ONE_SLOT, OVERLAP, Abstraction
 from hammer2_proofs.original.votes.description import described, is_usual
 from hammer2_proofs.original.votes.inputs import any_roster, any_situation, domain, roster_domain
-from hammer2_proofs.original.votes.lemmas import FOR_REPAIRED_3, LEMMAS, Lemma
+from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_proofs.support.words import counted
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, Semantics, all_but
 from hammer2_spec.original.votes import properties
 from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES, Property
 from hammer2_spec.original.votes.situation import End
@@ -42,7 +44,8 @@ ONLY_TESTED: Final = (
     "the new vote before a search or parent, rejoined scans, the marks before a write's last vote, "
     "and the refusal to replace a soft master"
 )
-"""The changes of ``repaired-3`` to the order of calls, which the outlines lack."""
+"""The parts of the operations that the outlines lack."""
+HIDDEN: Final = "  A repair across calls hides the fault in this run. Without those, the operation breaks the property."
 SIZES: Final = range(1, MAXCLUSTER + 1)
 SEARCH_SECONDS: Final = 10
 """The CPU time for a counterexample of one size. It can turn undecided into refuted, but never into proved."""
@@ -81,9 +84,9 @@ class _Question(NamedTuple):
     """A condition that the hypotheses must allow."""
 
 
-def obligations(wanted: Wanted = anything, *, with_repaired_3: bool = True) -> Iterator[Obligation]:
+def obligations(wanted: Wanted = anything) -> Iterator[Obligation]:
     """Yield the lemmas, and then the properties by operation."""
-    for lemma in (*LEMMAS, FOR_REPAIRED_3) if with_repaired_3 else LEMMAS:
+    for lemma in LEMMAS:
         needed_for = f"the property {lemma.needed_for.__name__}, among others"
         yield from (replace(obligation, needed_for=needed_for) for obligation in _of_lemma(lemma, wanted))
     for operation in OPERATIONS:
@@ -137,8 +140,6 @@ def confirmed(holds: Callable[[], bool], text: str) -> str:
 
 def plain(value: Value) -> object:
     """Return a value of a counterexample as CPython takes it."""
-    if isinstance(value, votes.View):
-        return votes.View._make(map(plain, value))
     return {k for k in value.holds if value.holds[k]} if isinstance(value, Members) else value
 
 
@@ -245,7 +246,13 @@ def of_size(operation: str, prop: Property, count: int) -> Obligation:
     def reproduce(read: Read) -> str:
         situations: list[Any] = [read(run.situation) for run in claims.runs(prop)]
         text = prop.sentence + "\n" + "\nand in the second situation: ".join(map(described, situations))
-        return confirmed(lambda: prop.holds(*(part for s in situations for part in (s, replay(s)))), text)
+
+        def holds_under(semantics: Semantics) -> bool:
+            return prop.holds(*(part for s in situations for part in (s, replay(s, semantics=semantics))))
+
+        with suppress(NotReproduced):
+            return confirmed(partial(holds_under, REPAIRED), text)
+        return confirmed(partial(holds_under, all_but(*ACROSS_CALLS)), f"{text}\n{HIDDEN}")
 
     given = *hypotheses, *ranges, truth(Lifter().lift(is_counted, any_roster(count)))
     search = Obligation(prop.holds.__name__, given, goal, reproduce, z3_options=MOSTLY_BOOLEAN)

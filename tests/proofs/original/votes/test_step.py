@@ -1,6 +1,5 @@
 """The step `votes`: its random runs of the real operations, and its verdicts."""
 
-import re
 from collections import Counter
 from itertools import islice
 from pathlib import Path
@@ -21,6 +20,7 @@ from hammer2_proofs.original.votes.mutation import result_of
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_spec.original.votes.situation import Call, End
+from hammer2_spec.vocabulary import PfsType
 
 BUGS = read_bugs(Path(__file__).with_name("large_bugs.toml"))
 
@@ -33,13 +33,18 @@ def test_each_call_is_served_and_refused_in_large_clusters():
     assert ends[Call.LOOKUP, End.NOTHING] > 0
 
 
+@pytest.mark.slow
+def test_the_runs_pass_without_a_bug():
+    assert first_failure(step.RUNS, DEFAULT_SEED) is None
+
+
 @pytest.mark.parametrize("name", BUGS)
 @pytest.mark.slow
 def test_the_step_fails_on_a_bug_that_needs_a_large_cluster(name):
     with BUGS[name].injected():
         result = CliRunner().invoke(step.main)
     assert result.exit_code == 1
-    assert re.search("votes, repaired-[23]: violated: ", result.stdout)
+    assert "votes: violated: " in result.stdout
 
 
 @pytest.mark.parametrize(
@@ -53,10 +58,10 @@ def test_the_step_fails_on_a_bug_that_needs_a_large_cluster(name):
     ids=["a mark is no error", "no new vote", "no member rejoins", "a write marks nobody"],
 )
 @pytest.mark.slow
-def test_the_runs_find_a_bug_that_needs_repaired_3(function, old, new, call):
+def test_the_runs_find_a_bug_in_the_repairs_across_calls(function, old, new, call):
     runs = (run for run in islice(comparison.random_runs(DEFAULT_SEED), step.RUNS) if run.situation.call == call)
     with injected(Edit(f"hammer2_cluster.original.{function}", old, new)):
-        assert next(filter(None, map(comparison.failure_in, runs))).repairs == "repaired-3"
+        assert any(map(comparison.failure_in, runs))
 
 
 UNREAD = "unread = members_to_load(on, cluster)"
@@ -80,18 +85,27 @@ if on.semantics.marked_nodes and refusal(clusters[0], granted) and clusters[0].l
             "not self._slots_with(Effect.WHOLE, Effect.RUNNING) - marked",
             "True",
         ),
+        Edit("hammer2_cluster.original.data:members_to_load", "chain.flags & ChainFlag.MODIFIED", "False"),
     ],
     ids=[
         "a load drops members",
         "a refused write waits for its deadline",
         "an accepted write withdraws its queued steps",
+        "a load ignores which members are modified, which the marks hide from the step operations",
     ],
 )
 @pytest.mark.slow
 def test_no_expected_value_follows_a_wrong_result(edit):
     with injected(edit):
-        failure = first_failure(step.RUNS, DEFAULT_SEED)
-    assert failure.repairs == "repaired-3"
+        assert first_failure(step.RUNS, DEFAULT_SEED)
+
+
+@pytest.mark.slow
+def test_a_pfs_with_a_super_root_among_its_nodes_does_as_outlined_too():
+    """A super-root can serve an edit that the masters take only later, or never."""
+    runs = (run for run in comparison.random_runs(1) if run.situation.call == Call.MODSYNC)
+    mixed = (run for run in runs if {PfsType.SUPROOT, PfsType.MASTER} <= {*run.situation.roster.types})
+    assert not any(map(comparison.failure_in, islice(mixed, 100)))
 
 
 def test_a_wrong_outline_is_found_with_few_nodes():
