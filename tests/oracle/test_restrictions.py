@@ -17,7 +17,7 @@ from hammer2_oracle.conform.output.report import Report
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.history import History
 from hammer2_oracle.terminal.restrictions import Gap, left_out, restricted
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec import SEED
 from tests.support.optional_packages import needs_packages
 from tests.support.paths import PORTS

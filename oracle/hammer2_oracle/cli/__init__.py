@@ -18,8 +18,8 @@ import click
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.standard_streams import make_standard_streams_whole
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.optional import FULL_INSTALL_ONLY, remedy
+from hammer2_proofs.support.status import ExitStatus
 
 GROUPS: Final = {
     "Verify the reference": {

@@ -31,8 +31,8 @@ from hammer2_oracle.conform.port.examination import Examination, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.resolve.properties import PropertyJudge, Violating
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote import references
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.upstream.vote.evaluation import Answers, decision_of
 
 TRIES: Final = 20

@@ -15,7 +15,7 @@ from hammer2_oracle.history.explanation import Violation, first_unplaceable, pre
 from hammer2_oracle.history.model import History, Operation
 from hammer2_oracle.history.search import obstacle
 from hammer2_oracle.history.witness import has_witness
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 EXPLANATION_SECONDS: Final = 10
 """The time for the possible values and the reduced history. A long check gets five times its own duration."""

@@ -15,8 +15,8 @@ from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted
-from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.support.status import ExitStatus, worst
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.upstream.sync import repairs as of_sync
 from hammer2_spec.upstream.vote import repairs as of_vote

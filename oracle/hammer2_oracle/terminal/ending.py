@@ -5,7 +5,7 @@ from typing import IO, Any
 import click
 
 from hammer2_oracle.terminal.options import complain
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 
 class Ending(click.ClickException):

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 import click
 
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_proofs.support.status import ExitStatus, worst
 
 F = TypeVar("F", bound=Callable[..., Any])
 

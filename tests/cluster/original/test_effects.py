@@ -22,13 +22,19 @@ from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Script
 from hammer2_spec.original.effects.entry import Entry
-from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, SEED, all_but
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
 
 BUGS = read_bugs(Path(__file__).with_name("effect_bugs.toml"))
 PACKAGE = "hammer2_spec.original.effects."
 VOID = "reference.the_result_is_0_without_repairs"
+MET_BY_A_MARK = (
+    "modifying.each_writable_member_is_modified",
+    "topology.a_parent_that_has_failed_loses_its_vote",
+    "topology.a_member_that_fails_leaves_the_parent_too",
+)
+"""These rules accept a marked node, and their bugs leave one. So they break only without the marks."""
 
 
 def name_of(contract):
@@ -62,14 +68,15 @@ def test_a_bug_breaks_its_rule(name):
     rule = name.partition(" ")[0]
     program, world, *answers = BUGS[name].check.split("; ")
     picks = list(map(int, answers))
-    run(program, world, Script(picks))
+    semantics = all_but(*ACROSS_CALLS) if name in MET_BY_A_MARK else REPAIRED
+    run(program, world, Script(picks), semantics)
     words = rule.partition(".")[2].replace("_", " ")
     with (
         only(rule),
         BUGS[name].injected(with_contracts=True),
         pytest.raises(Violation, match=f"failed to ensure: {words}; violated after"),
     ):
-        run(program, world, Script(picks))
+        run(program, world, Script(picks), semantics)
 
 
 def test_a_void_function_of_the_original_may_return_no_error():

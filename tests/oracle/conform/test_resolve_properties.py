@@ -10,7 +10,7 @@ from click.testing import CliRunner
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE
 from hammer2_oracle.conform.resolve import campaigns
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.decision.properties import PROPERTIES
 from tests.support.paths import PORTS

@@ -23,7 +23,7 @@ from hammer2_oracle.terminal.options import (
     semantics_option,
 )
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_option, accept_words
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.semantics import SEED, Semantics
 
 

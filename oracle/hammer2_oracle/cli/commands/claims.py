@@ -4,7 +4,7 @@ import click
 
 from hammer2_oracle.terminal.options import json_option
 from hammer2_oracle.terminal.restrictions import Gap, accept_option
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 
 @click.command("claims")

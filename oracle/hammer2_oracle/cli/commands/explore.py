@@ -20,10 +20,10 @@ from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.files import require_writable, write_whole
 from hammer2_oracle.terminal.options import complain, json_option
 from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.dask_cluster import DaskCluster, WorkerLost, connected
 from hammer2_proofs.support.options import scheduler_option, worker_count
 from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.transition_system import Model
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from typing import Final
 import click
 
 from hammer2_cluster.core.program import pasted
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 FILES: Final = {
     "c": "hammer2_conform.h",

@@ -28,8 +28,8 @@ from hammer2_oracle.terminal.restrictions import (
     unless_accepted,
 )
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import ExitStatus
 
 if TYPE_CHECKING:
     from hammer2_oracle.image import Image

@@ -7,7 +7,7 @@ from typing import Final
 import click
 
 from hammer2_oracle.terminal.ending import Ending
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 FIRST_PORT: Final = 7400
 

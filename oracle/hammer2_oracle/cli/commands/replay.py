@@ -6,7 +6,7 @@ import click
 
 from hammer2_oracle.terminal.options import json_option, timeout_option
 from hammer2_oracle.terminal.restrictions import Gap, accept_option, misplaced_options
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 
 @click.command("replay", context_settings={"ignore_unknown_options": True})

@@ -8,7 +8,7 @@ from typing import ParamSpec
 import click
 
 from hammer2_oracle.terminal.ending import Ending
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 P = ParamSpec("P")
 UNITS = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}

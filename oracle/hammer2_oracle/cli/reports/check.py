@@ -18,8 +18,8 @@ from hammer2_oracle.records.check import Repairs, Row, Tally
 from hammer2_oracle.terminal.options import complain, listed_repairs, reproduce
 from hammer2_oracle.terminal.restrictions import restrictions_json, show_restrictions
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted, listed
+from hammer2_proofs.support.status import ExitStatus, worst
 from hammer2_spec.original.semantics import SEED, Semantics
 
 

@@ -28,9 +28,9 @@ from hammer2_oracle.conform.vote.checker import (
 )
 from hammer2_oracle.records.reading import Unreadable
 from hammer2_oracle.terminal.restrictions import Restriction, restricted, restrictions_json
-from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import ExitStatus, worst
 from hammer2_proofs.upstream.vote.evaluation import Case
 from hammer2_spec.upstream.vote.repairs import parse
 

@@ -20,7 +20,7 @@ from hammer2_oracle.findings.catalogue import KINDS, by_subject, entries, ranges
 from hammer2_oracle.findings.entry import LEVELS, Entry, Kind
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 LEGEND: Final = (
     "A finding is a defect of HAMMER2's clustering. Upstream is DragonFly BSD of July 2020. The evidence is:",

@@ -29,8 +29,8 @@ from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain, reproduce
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_words, show_restrictions, unless_accepted
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.support.status import ExitStatus, worst
 from hammer2_spec.original.semantics import Semantics
 
 

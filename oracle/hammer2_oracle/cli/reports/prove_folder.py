@@ -12,12 +12,12 @@ import click
 from hammer2_cluster.core.program import from_here, pasted, python, quoted
 from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.prover import Kind
 from hammer2_proofs.plain.run import FEW_SLOTS, QUERY_SECONDS, Answer, Proof
 from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.semantics import REPAIRED, listed
 from hammer2_spec.vocabulary import MAXCLUSTER
 

@@ -35,9 +35,9 @@ from hammer2_oracle.terminal.restrictions import (
     unless_accepted,
 )
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_oracle.vote.records import output_of
+from hammer2_proofs.support.status import ExitStatus, worst
 
 
 def run(

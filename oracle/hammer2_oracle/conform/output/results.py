@@ -11,7 +11,7 @@ from typing import NamedTuple
 from hammer2_oracle.conform.output.divergence import Stored
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.terminal.restrictions import Restriction, closing_lines, restricted
-from hammer2_oracle.terminal.status import ExitStatus, worst
+from hammer2_proofs.support.status import ExitStatus, worst
 
 
 class Verdict(Enum):

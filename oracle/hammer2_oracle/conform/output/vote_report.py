@@ -20,10 +20,10 @@ from hammer2_oracle.conform.port.examination import Examination, GivenUp
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port, VoteReport
 from hammer2_oracle.terminal.restrictions import Restriction
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.records import input_of, output_of
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.upstream.vote.findings import findings_of
 from hammer2_spec.upstream.vote.repairs import describe, listed
 

@@ -15,7 +15,7 @@ import msgspec
 
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_oracle.selfcheck.fuzz.schedule import Round
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 _DECODER: Final = msgspec.json.Decoder(Turn, dec_hook=lambda _, counts: Counter(counts))
 

@@ -25,7 +25,6 @@ import click
 from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.vote.checker import NoAnswer, Port
 from hammer2_oracle.selfcheck.fuzz.port_rewrites import generate
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.c_prover.calling import Function
 from hammer2_proofs.c_prover.claims import Standard
@@ -34,6 +33,7 @@ from hammer2_proofs.c_prover.proof import Proof
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.support.optional import NEEDS_COMPILER, has_compiler
 from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.upstream.vote.cases import TYPES, cases, random_call
 from hammer2_spec.upstream.vote.calls import Call
 from hammer2_spec.upstream.vote.repairs import UPSTREAM

@@ -3,7 +3,7 @@
 import sys
 
 from hammer2_oracle.findings.catalogue import KINDS, entries, ranges
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 
 def main() -> ExitStatus:

@@ -16,7 +16,7 @@ from hammer2_oracle.selfcheck.verify import results, summary
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import WORDS, Step
 from hammer2_oracle.terminal.restrictions import closing_lines, restrictions_json
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 
 def _skipped(run: Run) -> dict[Step, str]:

@@ -22,9 +22,9 @@ from hammer2_oracle.selfcheck.verify.queue import JobQueue
 from hammer2_oracle.selfcheck.verify.refutation import first_refutation
 from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import QUALIFIED
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.jobs import QUEUE
 from hammer2_proofs.support.options import CORES
+from hammer2_proofs.support.status import ExitStatus
 
 LIMIT_FACTOR = 10
 """A process is stopped, undecided, after this many times the step's CPU budget."""

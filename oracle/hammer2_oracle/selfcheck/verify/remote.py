@@ -6,8 +6,8 @@ from functools import partial
 
 from hammer2_oracle.selfcheck.verify import process
 from hammer2_oracle.selfcheck.verify.step import Result, Step
-from hammer2_oracle.terminal.status import ExitStatus
 from hammer2_proofs.support.dask_cluster import POLL_SECONDS, DaskCluster, WorkerLost
+from hammer2_proofs.support.status import ExitStatus
 
 
 def run_on(cluster: DaskCluster, step: Step, stopper: process.Stopper, say: Callable[[str], object]) -> Result:

@@ -27,11 +27,11 @@ from hammer2_oracle.selfcheck.verify.quick_checks import QuickChecks
 from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import Restriction, is_most, restricted
-from hammer2_oracle.terminal.status import ExitStatus, worst
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import REDRAW_SECONDS, progress_display
+from hammer2_proofs.support.status import ExitStatus, worst
 
 PROGRESS_SECONDS = 20
 NOT_KEPT: Final = "its pass was not stored, because its inputs were edited or the run was interrupted; run it again"

@@ -11,7 +11,7 @@ from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.operations.record import OPERATIONS
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 from tests.support.paths import PORTS
 
 pytestmark = pytest.mark.slow

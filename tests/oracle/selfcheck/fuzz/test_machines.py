@@ -27,7 +27,7 @@ from hammer2_oracle.selfcheck.fuzz import closing, failed_runs, job, machines, r
 from hammer2_oracle.selfcheck.fuzz.examples import example_in
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, PLAYERS, RUNS
 from hammer2_oracle.selfcheck.fuzz.schedule import Round
-from hammer2_oracle.terminal.status import ExitStatus
+from hammer2_proofs.support.status import ExitStatus
 
 KEPT = Path(".hypothesis/campaigns.jsonl")
 

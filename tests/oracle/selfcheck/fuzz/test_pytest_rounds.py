@@ -19,10 +19,9 @@ from hammer2_oracle.selfcheck.fuzz import campaign as campaigns
 from hammer2_oracle.selfcheck.fuzz import pytest_rounds as rounds
 from hammer2_oracle.selfcheck.fuzz import record as records
 from tests.support.marks import first_in_ci
-from tests.support.paths import ROOT, TESTS
+from tests.support.paths import PROGRAM, TESTS
 from tests.support.waiting import wait_until
 
-SCRIPT = ROOT / "tools" / "fuzz.py"
 PROPERTY = """
 from hypothesis import given, strategies
 
@@ -106,7 +105,7 @@ runpy.run_path(sys.argv[0], run_name="__main__")
 
 
 def run_script(kept: Path, *arguments: str, launcher: str = "") -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, *["-c", launcher] * bool(launcher), SCRIPT, "--kept", str(kept), *arguments]
+    command = [sys.executable, *["-c", launcher] * bool(launcher), PROGRAM, "fuzz", "--kept", str(kept), *arguments]
     return subprocess.run(command, capture_output=True, text=True, check=False)
 
 
@@ -252,7 +251,7 @@ def test_a_signal_stops_the_tests_and_records_the_campaign(suite: Path, tmp_path
     kept = tmp_path / "campaigns.jsonl"
     running = tmp_path / "process"
     suite.write_text(SLOW)
-    command = [sys.executable, SCRIPT, "--kept", str(kept), "--seed", "5", "-n0", str(suite)]
+    command = [sys.executable, PROGRAM, "fuzz", "--kept", str(kept), "--seed", "5", "-n0", str(suite)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
         wait_until(lambda: (running.exists() and running.read_text()) or process.poll() is not None)
         assert process.poll() is None
