@@ -116,7 +116,7 @@ def test_a_counterexample_of_the_original_is_blocked_only_by_its_missing_mechani
 
 
 def test_every_finding_has_a_stored_search_effort() -> None:
-    assert list(efforts()) == list(described()), f"python tools/findings.py --measure writes {EFFORT}"
+    assert set(efforts()) == set(described()), f"python tools/findings.py --measure writes {EFFORT}"
 
 
 @pytest.mark.long

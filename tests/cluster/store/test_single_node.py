@@ -16,10 +16,11 @@ def test_single_node_needs_no_task_and_no_queue(monkeypatch: pytest.MonkeyPatch)
     def never(*_args: object, **_more: object) -> None:
         raise AssertionError("a task or a queue")
 
+    devices = devices_with(1)
     monkeypatch.setattr(threading.Thread, "start", never)
     monkeypatch.setattr(Node, "accept", never)
     monkeypatch.setattr(FrontEnd, "ask", never)
-    store = Store.open(devices_with(1), lambda: bytes(16))
+    store = Store.open(devices, lambda: bytes(16))
     filesystem = mounted(store)
     put(store, filesystem, b"c", b"new")
     store.run(filesystem.flush())
