@@ -36,6 +36,7 @@ from hammer2_proofs.original.interleavings.parts import (
     AllRules,
     Classes,
     CompareRenumbering,
+    DiskErrors,
     Explore,
     Interface,
     OnCluster,
@@ -83,6 +84,8 @@ STANDARD: Final[Sequence[Part]] = (
     Retries(every=20),
     Replay(BESIDE_A_LATE_MASTER, depth=1),
     Interface.FULL_DISKS,
+    DiskErrors.AIMED,
+    DiskErrors.PAIRS,
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -108,6 +111,8 @@ DEEP: Final[Sequence[Part]] = (
     Explore(World("SMMM", writes=2, faults=2)),
     Replay(BESIDE_A_LATE_MASTER, depth=2),
     Interface.ALL_FULL_DISKS,
+    DiskErrors.ALL_PAIRS,
+    DiskErrors.TRIPLES,
 )
 
 
@@ -139,6 +144,8 @@ def summary(totals: Counter[str]) -> str:
         results.append(f"{totals['interface']:,} cases from the interface")
     if totals["retries"]:
         results.append(f"{totals['retries']:,} losses of a quorum for which an operation waits")
+    if totals["transactions"]:
+        results.append(f"{totals['transactions']:,} transactions with an error at each access of a disk")
     if totals["sequences"]:
         results.append(f"{totals['sequences']:,} short runs from prepared states")
     if totals["all rules"]:

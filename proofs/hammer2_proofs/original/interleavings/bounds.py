@@ -15,7 +15,7 @@ CACHE: Final = "cache"
 LINKS: Final = "links"
 NARROWING: Final = (str(Feature.READ_ONLY), CACHE)
 WITH_CUTS: Final = (LINKS, str(Feature.CUTS))
-KNOWN_EXTRAS: Final = (*ALL_EXTRAS, *NARROWING, *WITH_CUTS, str(Feature.TREES))
+KNOWN_EXTRAS: Final = (*ALL_EXTRAS, *NARROWING, *WITH_CUTS, str(Feature.TREES), str(Feature.DISK_ERRORS))
 
 
 class Bounds(NamedTuple):
@@ -29,13 +29,13 @@ class Bounds(NamedTuple):
     writes: int = 1
     """The most steps that change the file or the directory."""
     faults: int = 1
-    """The most ``fail``, ``cut`` and ``restart`` steps."""
+    """The most ``fail``, ``cut``, ``disk_error`` and ``restart`` steps."""
     phases: tuple[str, ...] = DEFAULT_PHASES
     """The phases at which a node may fail: by default all but "write". It may always fail between steps."""
     extras: tuple[str, ...] = ()
     """The steps beyond the six basic rules: "sizes", "entries", "rollback", "restart", "operations", "read_only",
-    "cuts" and "trees", which replaces "entries". Also "cache" for one more node of that type, and "links", which the
-    cuts need."""
+    "cuts", "disk_errors" and "trees", which replaces "entries". Also "cache" for one more node of that type, and
+    "links", which the cuts need."""
     crash_seed: int | None = None
     """As for ``ReferenceCluster``: it selects the unsynced writes that survive each crash."""
 

@@ -366,9 +366,9 @@ def no_master_falls_out_of_sync_without_a_fault(now: Situation) -> Iterator[str]
 
 
 def past_after(before: Situation, now: Situation, *, is_fault: bool) -> Past:
-    """Return the past after a step. is_fault: whether the step is a crash, a cut or a restart, or plans one."""
+    """Return the past after a step. is_fault: whether the step is a fault, or plans one."""
     seen = now.seen
-    if is_fault or seen.running_masters != seen.masters:
+    if is_fault or seen.faulted or seen.running_masters != seen.masters:
         return Past.FAULT
     if not seen.locks and set(seen.masters) <= set(seen.nodes_in(NodeState.IN_SYNC)):
         return Past.CALM

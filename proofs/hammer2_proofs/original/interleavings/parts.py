@@ -18,6 +18,7 @@ from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Out
 from hammer2_proofs.original.interleavings.cluster.interface.statements import documented_outcomes
 from hammer2_proofs.original.interleavings.cluster.prepared import Prepared
 from hammer2_proofs.original.interleavings.cluster.retries import retries
+from hammer2_proofs.original.interleavings.cluster.transactions import AIMED_TRANSACTIONS, Transaction, transactions
 from hammer2_proofs.original.interleavings.cluster.trees.search import (
     STARTS,
     Case,
@@ -36,7 +37,7 @@ from hammer2_proofs.support.pieces import NotPassed, drawn_and_rest
 
 RUNS_OF_A_PIECE: Final = 100
 ONE_IN: Final = 10
-"""The sample has one in so many runs of a list, but all outcomes and losses, and every fifth single change."""
+"""The sample has one in so many runs of a list, but all outcomes, losses and aimed errors, and every fifth change."""
 WORLDS_OF_THE_SAMPLE: Final = (
     World("MM"),
     *repairs.SMALL_WORLDS.values(),
@@ -139,6 +140,27 @@ class Retries(NamedTuple):
         """Return a run for each moment of the loss. It tries every moment of the return."""
         title = f"operations that wait for a quorum, which they lose at 1 of {self.every} moments"
         return Runs(title, "retries", [partial(_report, retry.failure, title) for retry in retries(self.every)])
+
+
+class DiskErrors(Enum):
+    """Transactions on one entry, in which each access of one disk fails in turn."""
+
+    AIMED = "a write and a second use of its entry"
+    PAIRS = f"a sample of the pairs of operations, seed {DEFAULT_SEED}"
+    ALL_PAIRS = "each pair of operations, with each error and each state of the workers"
+    TRIPLES = f"a sample of the triples of operations, seed {DEFAULT_SEED}"
+
+    def cases(self) -> Sequence[Transaction]:
+        """Return the transactions."""
+        if self is DiskErrors.AIMED:
+            return AIMED_TRANSACTIONS
+        cases = transactions(DEFAULT_SEED, length=3 if self is DiskErrors.TRIPLES else 2)
+        return cases if self is DiskErrors.ALL_PAIRS else drawn_and_rest(cases, 5)[0]
+
+    def runs(self) -> Runs:
+        """Return a run for each transaction. It tries every access."""
+        title = f"disk errors in {self.value}"
+        return Runs(title, "transactions", [partial(_report, case.failure, title) for case in self.cases()])
 
 
 class Trees(Enum):
@@ -252,7 +274,7 @@ class RemoveRepairs:
         print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
 
 
-OnCluster = Replay | Restarts | Retries | Absences | Trees | Interface | Classes | AllRules
+OnCluster = Replay | Restarts | Retries | DiskErrors | Absences | Trees | Interface | Classes | AllRules
 Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
 Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs | Classes | AllRules
 
@@ -267,14 +289,14 @@ def sample_and_rest(part: Part) -> tuple[list[Piece], list[Piece]]:
         case Replay(states, depth):
             drawn, rest = drawn_and_rest(states, ONE_IN)
             return [Replay(drawn, depth)], [Replay(rest, depth)]
-        case Restarts() | Retries() | Absences() | Trees() | Interface():
+        case Restarts() | Retries() | DiskErrors() | Absences() | Trees() | Interface():
             return _split_runs(part)
     return [], [part]
 
 
-def _split_runs(part: Restarts | Retries | Absences | Trees | Interface) -> tuple[list[Piece], list[Piece]]:
+def _split_runs(part: Restarts | Retries | DiskErrors | Absences | Trees | Interface) -> tuple[list[Piece], list[Piece]]:
     title, total, runs = part.runs()
-    if part in (Interface.OUTCOMES, Interface.LOSSES):
+    if part in (Interface.OUTCOMES, Interface.LOSSES, DiskErrors.AIMED):
         sample, rest = [*runs], []
     elif part is Trees.SINGLE:
         sample, rest = [*runs[::5]], [run for position, run in enumerate(runs) if position % 5]

@@ -9,6 +9,7 @@ from hammer2_cluster.reference.contents import elements_in, listed_name
 from hammer2_cluster.reference.inspection import disks_of
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_proofs.original.interleavings.cluster.disk_errors import is_down_or_faulted
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.original.interleavings.subject import majority_of
 from hammer2_spec.vocabulary import PfsType
@@ -44,9 +45,9 @@ def check_members(cluster: reference.ReferenceCluster, lock: reference.ReadOnlyL
 
 
 def check_loss(cluster: reference.ReferenceCluster, retained: int) -> None:
-    """A lock loses a slave only by a crash. Other members also remount, to discard a write or to take a soft one."""
+    """A lock loses a slave only by its fault. Other members also remount, to discard a write or to take a soft one."""
     node = cluster.nodes[retained]
-    if node.type == PfsType.SLAVE and node.state is not NodeState.FAILED:
+    if node.type == PfsType.SLAVE and not is_down_or_faulted(cluster, retained):
         raise violation(RETAINS, f"a lock has lost slave {retained}, which is {node.state}")
 
 
@@ -60,7 +61,8 @@ def check_choice(cluster: reference.ReferenceCluster, lock: reference.ReadOnlyLo
     caches = _nodes_of(cluster, PfsType.CACHE, NodeState.IN_SYNC, NodeState.OUT_OF_SYNC)
     version = _version_on(cluster, lock.retained, name)
     current = [cache for cache in caches if _version_on(cluster, cache, name) == version]
-    if lock.focus not in (current or [lock.retained]):
+    may_pass_over = all(is_down_or_faulted(cluster, cache) for cache in current)
+    if lock.focus not in ([*current, lock.retained] if may_pass_over else current):
         raise violation(PREFERS, f"the focus is node {lock.focus}, and caches {current} have the version")
 
 

@@ -10,7 +10,6 @@ from contextlib import closing
 from itertools import count, product
 from typing import Any, Final, NamedTuple
 
-from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.retry import WAIT
 from hammer2_cluster.reference.contents import FILE_NAME, contents_of
 from hammer2_cluster.reference.disk import Disk
@@ -19,8 +18,8 @@ from hammer2_cluster.replication.session.sessions import LOST
 from hammer2_cluster.replication.state.numbering import zero_sequence
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.simulated import Event
-from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.tree.references import unaccounted
+from hammer2_proofs.original.interleavings.cluster.disk_errors import plan_disk_error
 from hammer2_proofs.original.interleavings.cluster.interface.images import images_of
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import OLD
 from hammer2_proofs.original.interleavings.failures import Failure, failure_of
@@ -104,7 +103,7 @@ class _Run:
             if cause == DISCONNECTS:
                 self.engine.failures.disconnected(node)
             else:
-                deref(self.engine.devices[node]).faults.append(Fault(Kind.READ_ERROR, times=1))
+                plan_disk_error(self.engine, node, "read error")
 
 
 class Retry(NamedTuple):

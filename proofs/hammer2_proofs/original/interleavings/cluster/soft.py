@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 
 from hammer2_cluster import reference
+from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.reference import (
     FILE_NAME,
     NodeState,
@@ -11,6 +12,7 @@ from hammer2_cluster.reference import (
     UnknownOutcomeError,
     WouldBlockError,
 )
+from hammer2_proofs.original.interleavings.cluster.disk_errors import is_down_or_faulted
 from hammer2_proofs.original.interleavings.cluster.observer import copies_in
 from hammer2_proofs.original.interleavings.invariants import check_vote
 from hammer2_proofs.original.interleavings.subject import Answer, FileState, Member, Merge, Reply, SoftWrite, Vote
@@ -20,7 +22,7 @@ from hammer2_spec.vocabulary import PfsType
 def soft_write(
     cluster: reference.ReferenceCluster, client: int, node: int, data: bytes, seen: bytes | None
 ) -> list[Answer]:
-    """Write to a soft master. Only a crash of that node may prevent it; its disk then tells the outcome.
+    """Write to a soft master. Only a fault of that node may prevent it; its disk then tells the outcome.
 
     seen: the content that the writer remembers, or None if it reads the file now.
     """
@@ -31,10 +33,10 @@ def soft_write(
             check_vote(Vote(masters, (Member(node, PfsType.SOFT_MASTER, cluster.nodes[node].tid),), file.decision))
             write = SoftWrite(node, file.data if seen is None else seen, data)
             file.modify(data, base=seen)
-    except (StoreError, UnknownOutcomeError) as error:
-        if cluster.nodes[node].state is not NodeState.FAILED:
+    except (StoreError, DamagedError, UnknownOutcomeError) as error:
+        if not is_down_or_faulted(cluster, node):
             raise
-        if isinstance(error, StoreError) or cluster.pending(node).get(FILE_NAME) != data:
+        if not isinstance(error, UnknownOutcomeError) or cluster.pending(node).get(FILE_NAME) != data:
             return []
     return [Answer(Reply.SOFT_WRITTEN, None, write)]
 
@@ -65,8 +67,8 @@ def merge(
         return [*answers, Answer(Reply.MERGE_UNKNOWN, None, Merge(node, before), sound_masters=sound_masters)]
     except (NoQuorumError, WouldBlockError):
         return [*answers, Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
-    except StoreError:
-        if cluster.nodes[node].state is not NodeState.FAILED:
+    except (StoreError, DamagedError):
+        if not is_down_or_faulted(cluster, node):
             raise
         return answers
     masters = {number: other.tid for number, other in enumerate(cluster.nodes) if other.type == PfsType.MASTER}

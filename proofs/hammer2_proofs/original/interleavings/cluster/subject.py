@@ -10,7 +10,8 @@ from typing import Final, cast
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import LockState, NodeState, NoQuorumError, UnknownOutcomeError, WouldBlockError
-from hammer2_proofs.original.interleavings.cluster import calls, read_only, soft
+from hammer2_cluster.reference.inspection import engine_of
+from hammer2_proofs.original.interleavings.cluster import calls, disk_errors, read_only, soft
 from hammer2_proofs.original.interleavings.cluster.observer import Entries, content_of, observation_of
 from hammer2_proofs.original.interleavings.invariants import quorum_of
 from hammer2_proofs.original.interleavings.subject import MOVED, Answer, Feature, Observation, Reply, Step, Target
@@ -47,18 +48,24 @@ class ReferenceSubject:
         self._requests: Final[dict[int, _Request]] = {}
         self._remembered: Final = [node.data for node in cluster.nodes]
         """By node: the content that its soft writer last read or wrote."""
-        self._entries_created = 0
+        self._entries_written = 0
         self._snapshot_numbers: Final = count(1)
+        self._paused_workers: Final[set[int]] = set()
         self._seen = observation_of(cluster, {})
 
     def take(self, step: Step) -> Sequence[Answer]:
         """See ``Subject``."""
         failed_before = self._seen.nodes_in(NodeState.FAILED)
+        for node in self._seen.faulted.intersection(self._seen.nodes_in(NodeState.IN_SYNC)):
+            disk_errors.forget_disk_errors(engine_of(self._cluster), node)
         result = getattr(self, f"_{step.rule}")(**dict(step.arguments))
         answers: list[Answer] = [result] if isinstance(result, Answer) else result or []
         self._list_directories()
+        if self._paused_workers and all(lock.state is not LockState.HELD for lock in self._cluster.locks):
+            self._resume_workers()
+            self._list_directories()
         self._check_read_only_locks()
-        failed = self.look_again().nodes_in(NodeState.FAILED)
+        failed = [*self.look_again().nodes_in(NodeState.FAILED), *self._seen.faulted]
         for request in self._requests.values():
             request.sound_masters = request.sound_masters.difference(failed)
             if request.retained in failed:  # the crash has struck inside a call, which has ended the lock
@@ -79,6 +86,8 @@ class ReferenceSubject:
     def cancel_planned_faults(self) -> None:
         """See ``Subject``."""
         self._cluster.cancel_planned_failures()
+        for node in range(len(self._seen.nodes)):
+            disk_errors.cancel_disk_error(engine_of(self._cluster), node)
 
     def close(self) -> None:
         """See ``Subject``."""
@@ -143,6 +152,17 @@ class ReferenceSubject:
     def _cut(self, node: int, after: int | None = None) -> None:
         self._cluster.cut(node, after=after)
 
+    def _disk_error(self, node: int, kind: str, after: int, paused: bool) -> None:
+        disk_errors.plan_disk_error(engine_of(self._cluster), node, kind, after)
+        if paused and node in self._seen.masters:
+            disk_errors.pause_worker(engine_of(self._cluster), node)
+            self._paused_workers.add(node)
+
+    def _resume_workers(self) -> None:
+        while self._paused_workers:
+            disk_errors.resume_worker(engine_of(self._cluster), self._paused_workers.pop())
+        engine_of(self._cluster).step()
+
     def _reconnect(self, node: int) -> None:
         self._cluster.reconnect(node)
 
@@ -200,9 +220,9 @@ class ReferenceSubject:
     def _create(self, client: int, entries: int) -> Answer | None:
         def create(directory: reference.LockedDirectory, expected: Entries) -> None:
             for _ in range(entries):
-                self._entries_created += 1
+                self._entries_written += 1
                 name = _unused_name(expected)
-                expected[name] = b"%d" % self._entries_created
+                expected[name] = b"%d" % self._entries_written
                 directory.create(name, expected[name])
 
         return self._change_directory(client, create)
@@ -226,6 +246,15 @@ class ReferenceSubject:
             directory.rename(old_name, new_name)
 
         return self._change_directory(client, rename)
+
+    def _overwrite(self, client: int) -> Answer | None:
+        def overwrite(directory: reference.LockedDirectory, expected: Entries) -> None:
+            name, _ = content_of(expected)[-1]
+            self._entries_written += 1
+            expected[name] = b"%d" % self._entries_written
+            directory.modify(name, expected[name])
+
+        return self._change_directory(client, overwrite)
 
     def _move(self, client: int, by: str) -> Answer | None:
         def move(directory: reference.LockedDirectory, expected: Entries) -> None:

@@ -12,7 +12,7 @@ from hammer2_proofs.original.interleavings.invariants import check_parent, viola
 from hammer2_proofs.original.interleavings.model import snapshots
 from hammer2_proofs.original.interleavings.model.memory import FILE_KEY, Memory, block_of, pfs_root_of, stamp_in
 from hammer2_proofs.original.interleavings.model.runner import CheckingRunner
-from hammer2_proofs.original.interleavings.model.values import Holder
+from hammer2_proofs.original.interleavings.model.values import DRAFT, Holder
 from hammer2_proofs.original.interleavings.subject import Answer, Reply
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, Lookup, Modify, PfsType, Resolve
@@ -39,6 +39,7 @@ class WriteRoute(StrEnum):
     RESIZE = "after resize"
     PFS_ROOT = "after use as a PFS root"
     ATTRIBUTES = "with new attributes"
+    SECOND_WRITE = "after a first write, a new lookup and a read"
 
 
 class _Refused(Exception):
@@ -96,6 +97,8 @@ class Client:
                     self._resize_file()
                 case WriteRoute.PFS_ROOT:
                     self._use_as_pfs_root()
+                case WriteRoute.SECOND_WRITE:
+                    self._write_and_look_up_again()
             self._expect_success(self._on.call(modifying.modify, self.file, flags), self.file)
             if route is WriteRoute.ATTRIBUTES:
                 set_attributes(self._on.apply, deref(self.file), self._on.quorum_in(deref(self.file)))
@@ -175,12 +178,15 @@ class Client:
         self._expect_success(file.error, file)
         check_parent(self.directory, file)
 
-    def _read(self, file: Cluster) -> int:
+    def _load(self, file: Cluster) -> int | None:
         reads: list[Iocb] = []
         data.load_async(self._on, file, reads.append, None)
         [read] = reads
-        if not read.error:
-            return stamp_in(cast("bytes", read.dio or deref(read.chain).data))
+        return None if read.error else stamp_in(cast("bytes", read.dio or deref(read.chain).data))
+
+    def _read(self, file: Cluster) -> int:
+        if (stamp := self._load(file)) is not None:
+            return stamp
         if untried := self._quorum - self._struck_nodes:
             raise violation("a_read_tries_every_copy", f"masters {sorted(untried)} have the data")
         raise _Refused
@@ -190,6 +196,21 @@ class Client:
     def _rely_on_directory(self) -> None:
         """A master whose directory is unreadable cannot take part in a change below it."""
         self._struck_nodes.update(self._quorum - self._on.quorum_in(self.directory))
+
+    def _write_and_look_up_again(self) -> None:
+        """No tid shows which nodes lack a write before its commit, and a new lookup clears their errors."""
+        self._expect_success(self._on.call(modifying.modify, self.file, 0), self.file)
+        deref(data.wdata(self.file).data)[:] = block_of(DRAFT)
+        self._expect_success(self._on.call(modifying.modsync, self.file), self.file)
+        self._on.call(locking.unlock, self.file)
+        self._rely_on_directory()
+        file = self._find_file(LockRoute.LOOKUP, shared=False)
+        if self._read(file) != DRAFT:
+            raise violation("a_client_reads_its_own_write", "a new lookup finds the old data")
+        if self._on.call(modifying.modify, file, 0):
+            if self._load(file) not in (None, DRAFT):
+                raise violation("a_client_reads_its_own_write", "a refused write has brought back the old data")
+            raise _Refused
 
     def _delete_file(self) -> None:
         self._rely_on_directory()

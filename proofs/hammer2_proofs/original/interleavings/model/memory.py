@@ -152,7 +152,7 @@ class Memory(chain_model.Model):
     def _mount(self, node: int) -> list[Chain]:
         tid = self.disks[node].tid
         chains = [self._chain(node, Blockref(BrefType.INODE, keybits=63, mirror_tid=tid), INODE_BYTES, None)]
-        if self.world.all_routes and node == 0:
+        if (self.world.all_routes and node == 0) or self.world.type_of(node) == PfsType.SOFT_MASTER:
             chains.append(self._chain(node, Blockref(BrefType.INDIRECT, keybits=62), INODE_BYTES, chains[0]))
         keys = (FILE_KEY - 1, FILE_KEY) if self.world.all_routes else (FILE_KEY,)  # a scan needs an entry to pass
         entries = [Blockref(BrefType.INODE, key=key, mirror_tid=tid) for key in keys]

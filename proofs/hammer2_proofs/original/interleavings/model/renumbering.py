@@ -7,7 +7,7 @@ from functools import cache
 from typing import NamedTuple
 
 from hammer2_proofs.original.interleavings.expectations import Attempt, Expectations, Register
-from hammer2_proofs.original.interleavings.model.values import NO_STAMP, Copy, NodeValue, State, Version
+from hammer2_proofs.original.interleavings.model.values import DRAFT, NO_STAMP, Copy, NodeValue, State, Version
 
 Order = tuple[int, ...]
 """The numbers in use, from 0 upwards. Each is replaced by its index."""
@@ -67,7 +67,8 @@ def _version(version: Version, tids: Order, stamps: Order) -> Version:
 
 @cache
 def _node(node: NodeValue, tids: Order, stamps: Order) -> NodeValue:
-    chains = tuple(chain._replace(tid=tids.index(chain.tid), stamp=stamps.index(chain.stamp)) for chain in node.chains)
+    new = {stamp: index for index, stamp in enumerate(stamps)} | {DRAFT: DRAFT}
+    chains = tuple(chain._replace(tid=tids.index(chain.tid), stamp=new[chain.stamp]) for chain in node.chains)
     return NodeValue(node.is_up, _version(node.disk, tids, stamps), chains)
 
 
