@@ -62,7 +62,10 @@ STANDARD: Final[Sequence[Part]] = (
     Explore(World("MM")),
     Replay(OF_HARD_WRITES, depth=1),
     # The unlimited world of three masters contains the other small ones.
-    *(Explore(repairs.SMALL_WORLDS[name]) for name in ("soft members", "miscounted masters", "all routes")),
+    *(
+        Explore(repairs.SMALL_WORLDS[name])
+        for name in ("soft members", "one soft master", "miscounted masters", "all routes")
+    ),
     Explore(World("MMMM", writes=1, faults=2)),
     Replay(BASIC, depth=2),
     Explore(World("SMMM", clients=1, writes=2, faults=2)),

@@ -294,7 +294,9 @@ def sample_and_rest(part: Part) -> tuple[list[Piece], list[Piece]]:
     return [], [part]
 
 
-def _split_runs(part: Restarts | Retries | DiskErrors | Absences | Trees | Interface) -> tuple[list[Piece], list[Piece]]:
+def _split_runs(
+    part: Restarts | Retries | DiskErrors | Absences | Trees | Interface,
+) -> tuple[list[Piece], list[Piece]]:
     title, total, runs = part.runs()
     if part in (Interface.OUTCOMES, Interface.LOSSES, DiskErrors.AIMED):
         sample, rest = [*runs], []

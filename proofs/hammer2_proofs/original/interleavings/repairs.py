@@ -13,6 +13,7 @@ _SMALL: Final = World(clients=1, writes=1, faults=2)
 SMALL_WORLDS: Final = {
     "three masters": _SMALL,
     "soft members": _SMALL._replace(nodes="Mssm"),
+    "one soft master": _SMALL._replace(nodes="Mm"),
     "miscounted masters": _SMALL._replace(pfs_nmasters=1),
     "all routes": _SMALL._replace(all_routes=True),
     "three faults": _SMALL._replace(writes=0, faults=3),

@@ -10,7 +10,12 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.reference import FILE_NAME, LockedDirectory
 from hammer2_cluster.reference.inspection import ClusterOnImages, engine_of
-from hammer2_proofs.original.interleavings.cluster.disk_errors import is_faulted, pause_worker, plan_disk_error, resume_worker
+from hammer2_proofs.original.interleavings.cluster.disk_errors import (
+    is_faulted,
+    pause_worker,
+    plan_disk_error,
+    resume_worker,
+)
 from hammer2_proofs.original.interleavings.cluster.interface.images import images_of
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import SIZES
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Mismatch, expect, heal

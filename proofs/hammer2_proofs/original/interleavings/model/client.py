@@ -10,7 +10,14 @@ from hammer2_cluster.original.snapshot import snapshot
 from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
 from hammer2_proofs.original.interleavings.invariants import check_parent, violation
 from hammer2_proofs.original.interleavings.model import snapshots
-from hammer2_proofs.original.interleavings.model.memory import FILE_KEY, Memory, block_of, pfs_root_of, stamp_in
+from hammer2_proofs.original.interleavings.model.memory import (
+    DISTANT_KEY,
+    FILE_KEY,
+    Memory,
+    block_of,
+    pfs_root_of,
+    stamp_in,
+)
 from hammer2_proofs.original.interleavings.model.runner import CheckingRunner
 from hammer2_proofs.original.interleavings.model.values import DRAFT, Holder
 from hammer2_proofs.original.interleavings.subject import Answer, Reply
@@ -203,14 +210,34 @@ class Client:
         deref(data.wdata(self.file).data)[:] = block_of(DRAFT)
         self._expect_success(self._on.call(modifying.modsync, self.file), self.file)
         self._on.call(locking.unlock, self.file)
+        self._on.apply(locking.resolve, self.directory)  # a node may have crashed since its last vote
         self._rely_on_directory()
-        file = self._find_file(LockRoute.LOOKUP, shared=False)
-        if self._read(file) != DRAFT:
-            raise violation("a_client_reads_its_own_write", "a new lookup finds the old data")
-        if self._on.call(modifying.modify, file, 0):
-            if self._load(file) not in (None, DRAFT):
-                raise violation("a_client_reads_its_own_write", "a refused write has brought back the old data")
-            raise _Refused
+        try:
+            if self._read(self._find_file(LockRoute.LOOKUP, shared=False)) != DRAFT:
+                raise violation("a_client_reads_its_own_write", "a new lookup finds the old data")
+            if self._is_soft:
+                self._create_a_neighbour()
+        except _Refused:
+            self._check_after_refusal()
+            raise
+
+    def _create_a_neighbour(self) -> None:
+        """The search reads the directory again, and the creation writes it. Each can fail on the soft master."""
+        self._on.call(lookups.lookup, self.directory, 0, DISTANT_KEY, DISTANT_KEY, Lookup.ALWAYS)
+        self._expect_success(self.directory.error, self.directory)
+        error, entry = self._on.call(
+            topology.create, None, self.directory, None, DISTANT_KEY, 0, BrefType.INODE, INODE_BYTES, 0
+        )
+        self._expect_success(error, entry)
+        self._on.call(locking.unlock, entry)
+
+    def _check_after_refusal(self) -> None:
+        """The nodes that lack the first write must not stand in for those that have failed since."""
+        if self.file is not None:
+            self._on.call(locking.unlock, self.file)
+        self.file, _ = self._on.call(lookups.lookup, self.directory, 0, FILE_KEY, FILE_KEY, Lookup.ALWAYS)
+        if self.file is not None and not self.file.error and self._load(self.file) not in (None, DRAFT):
+            raise violation("a_client_reads_its_own_write", "a lookup after a refusal finds the old data")
 
     def _delete_file(self) -> None:
         self._rely_on_directory()

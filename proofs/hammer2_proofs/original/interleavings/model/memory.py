@@ -22,6 +22,8 @@ from hammer2_proofs.original.operations import chain_model
 from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefType, OpFlag, PfsType
 
 FILE_KEY: Final = 2
+DISTANT_KEY: Final = 1 << 62
+"""The first key beyond the indirect block."""
 OP_FLAGS_AT: Final = 0x051
 IDS: Final = slice(0x090, 0x0B0)
 TABLE_AT: Final = 0x200

@@ -51,7 +51,13 @@ class Observer:
 
     def _lock(self, state: State, client: int, holder: Holder) -> Lock:
         members = {
-            node: Member(node, self._world.type_of(node), chain.tid, bool(chain.error) or node in holder.marks, chain.stamp or None)
+            node: Member(
+                node,
+                self._world.type_of(node),
+                chain.tid,
+                bool(chain.error) or node in holder.marks,
+                chain.stamp or None,
+            )
             for node, chain in state.chains_of(holder.file).items()
         }
         vote = self._known_vote(tuple(members.values()))
