@@ -3,6 +3,7 @@
 import pytest
 
 from hammer2_cluster.reference import NodeState
+from hammer2_cluster.reference.inspection import engine_of
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, parts, repairs
@@ -63,7 +64,7 @@ def test_a_paused_worker_remounts_its_node_only_after_the_lock(machine, paused):
     machine.disk_error(0, "read error", paused=paused)
     machine.lock_directory(0)
     assert machine.cluster.nodes[0].state is NodeState.OUT_OF_SYNC
-    assert (0 in machine.cluster.locks[0].copies) == paused
+    assert engine_of(machine.cluster).failures.times_lost(0) == (not paused)
     machine.recover()
 
 
@@ -85,14 +86,13 @@ def test_an_error_excuses_no_refusal_once_its_node_is_in_sync_again(machine):
 
 
 def test_the_mark_of_a_sound_master_is_no_excuse(machine, monkeypatch):
-    """The vote of a lock counts the client's own marks as errors, so another invariant must find a needless one."""
+    """The vote of a lock counts the client's own marks as errors, so another check must find a needless one."""
     monkeypatch.setattr("hammer2_cluster.original.contracts._met_by_runner", lambda *_: frozenset())
     with injected(Edit("hammer2_cluster.original.marks:Progress._to_mark", "return marks", "return marks | {2}")):
         machine.lock(0)
         machine.modify(0)
+    with pytest.raises(AssertionError, match="nodes 0 and 2 have different content"):
         machine.unlock(0)
-    with pytest.raises(AssertionError, match="no_master_falls_out_of_sync_without_a_fault"):
-        machine.check()
 
 
 @pytest.mark.parametrize("repair", ["marked_nodes", "kept_unreadable", "no_soft_fallback"])
