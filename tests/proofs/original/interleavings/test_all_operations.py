@@ -193,7 +193,7 @@ def test_a_wrong_crash_seed_is_named(seed):
 @pytest.mark.slow
 @with_each_of_its_bugs
 def test_a_bug_shows_only_if_a_crash_keeps_unsynced_writes(bug):
-    turn = Turn("interleavings", DEFAULT_SEED)
+    turn = Turn("interleavings", seed=1)  # with some seeds, a torn freemap breaks another invariant first
     with bug.injected(with_contracts=True):
         turn.generate_runs(3 * RUNS["interleavings"])
         program = turn.failure.report[turn.failure.report.index("\n# ") :]

@@ -61,8 +61,9 @@ def test_a_flipped_bit_shows_if_no_check_code_is_compared():
 
 @pytest.mark.parametrize("paused", [False, True])
 def test_a_paused_worker_remounts_its_node_only_after_the_lock(machine, paused):
-    machine.disk_error(0, "read error", paused=paused)
     machine.lock_directory(0)
+    machine.disk_error(0, "read error", paused=paused)
+    machine.create(0)
     assert machine.cluster.nodes[0].state is NodeState.OUT_OF_SYNC
     assert engine_of(machine.cluster).failures.times_lost(0) == (not paused)
     machine.recover()

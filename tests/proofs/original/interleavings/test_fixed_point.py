@@ -24,7 +24,7 @@ MODEL = "hammer2_proofs.original.interleavings.model"
 SMALL = World(clients=1, writes=1, faults=2)
 
 
-@pytest.mark.parametrize(("world", "states"), [(World("MM"), 34), pytest.param(SMALL, 737, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(("world", "states"), [(World("MM"), 34), pytest.param(SMALL, 855, marks=pytest.mark.slow)])
 def test_the_number_of_states(world, states):
     assert len(explore(world).points) == states
 

@@ -23,7 +23,6 @@ from hammer2_proofs.original.interleavings.failures import Failure, failure_of
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.original.interleavings.rules import DISK_ERRORS
 
-EQUALS_A_DICT: Final = "a_transaction_survives_a_disk_error"
 MASTERS: Final = 3
 SLAVE: Final = MASTERS
 
@@ -93,7 +92,7 @@ class Transaction(NamedTuple):
             try:
                 self._check(cluster)
             except Mismatch as mismatch:
-                raise violation(EQUALS_A_DICT, str(mismatch)) from mismatch
+                raise violation("a_transaction_survives_a_disk_error", str(mismatch)) from mismatch
             return is_faulted(engine_of(cluster), self.node)
 
     def _check(self, cluster: ClusterOnImages) -> None:
