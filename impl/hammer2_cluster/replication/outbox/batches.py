@@ -9,13 +9,14 @@ then counts as a sealed batch, whose writes have replaced nothing.
 """
 
 from collections.abc import Iterator
-from functools import cached_property, lru_cache
+from functools import cached_property, lru_cache, partial
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import DamagedError, NotFoundError, StoreError, UnavailableError
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.disks.rereading import read_twice
 from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, summary_of
 from hammer2_cluster.replication.outbox.marks import NO_BATCH, Mark, read_mark
 from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
@@ -103,7 +104,7 @@ def reader_of(volume: Volume) -> Replicas:
                 return _corrected(entry, bytes(data))
         return Block(bytes(data), not error)
 
-    return Replicas(read)
+    return Replicas(partial(read_twice, read))
 
 
 def pieces_of(replicas: Replicas, file: Copies) -> Iterator[bytes]:

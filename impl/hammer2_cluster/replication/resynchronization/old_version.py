@@ -9,9 +9,10 @@ from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.replication.disks import tree_diff
+from hammer2_cluster.replication.disks.rereading import read_twice
 from hammer2_cluster.replication.failure.restores import refusal, refusal_as_too_old
 from hammer2_cluster.replication.outbox import restores
-from hammer2_cluster.replication.outbox.batches import Batch, read_batches
+from hammer2_cluster.replication.outbox.batches import LOST_ID, Batch, read_batches
 from hammer2_cluster.replication.outbox.marks import Mark, read_mark
 from hammer2_cluster.replication.outbox.writing import root_of
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
@@ -57,7 +58,7 @@ class OldVersion:
         """Prepare to compare it with the sources' ``files``."""
         self._steps: Final = steps
         self._files: Final = files
-        self._replicas: Final = Replicas(self._read)
+        self._replicas: Final = Replicas(partial(read_twice, self._read))
         self._unclaimed: dict[Hashable, list[_OwnedBlock]] | None = None
         """The data blocks of the changed files, by identity."""
         self._is_settled = False
@@ -188,7 +189,7 @@ class OldVersion:
             raise refusal(steps.target, f"are not in the history of node {sources.primary}")
         # A batch of 0.6.0 has no parent. The own mark stands in for that, and this pass replaces it.
         for batch in batches[:1] if restores.is_restored(batches, own, mark) else ():
-            if batch.parent is None and await self._replicas.content(batch.root):
+            if batch.parent is None and batch.id != LOST_ID and await self._replicas.content(batch.root):
                 inode = root_of(batch._replace(parent=deref(own).batch_id))
                 await steps.at(steps.target, partial(tree_diff.edit_root, steps.root.volume, batch.key, inode))
 

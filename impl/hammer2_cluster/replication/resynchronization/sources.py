@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.replication.disks.rereading import read_twice
 from hammer2_cluster.replication.disks.tree_diff import Path
 from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
@@ -124,7 +125,7 @@ class Sources:
 
     def replicas(self, path: Path = ()) -> Replicas:
         """Return a reader for the blocks of the element at a path."""
-        return Replicas(partial(self._read, path), self._lenders)
+        return Replicas(partial(read_twice, partial(self._read, path)), self._lenders)
 
     def require_no_outage(self) -> None:
         """Raise Interrupted if a node that could not be read may have the block that is about to be given up."""

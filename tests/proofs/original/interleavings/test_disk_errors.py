@@ -2,7 +2,8 @@
 
 import pytest
 
-from hammer2_cluster.reference import NodeState
+from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.reference import NodeState, StoreError
 from hammer2_cluster.reference.inspection import engine_of
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
 from hammer2_proofs.engines.mutation.injection import Edit, injected
@@ -94,6 +95,45 @@ def test_the_mark_of_a_sound_master_is_no_excuse(machine, monkeypatch):
         machine.modify(0)
     with pytest.raises(AssertionError, match="nodes 0 and 2 have different content"):
         machine.unlock(0)
+
+
+MISSED_SNAPSHOT = "fail(0); lock_directory(0); create(0, 9); snapshot(0); unlock(0); reconnect(0)"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("before", "error", "afterwards"),
+    [
+        (MISSED_SNAPSHOT, (1, "read error", 23), "resync(0)"),
+        (MISSED_SNAPSHOT, (1, "corruption", 24), "resync(0)"),
+        ("soft_write(0, 3)", (3, "read error", 18), "soft_write(0, 3); merge(0, 3)"),
+        ("soft_write(0, 3)", (3, "read error", 42), "soft_write(0, 3); merge(0, 3)"),
+        ("soft_write(0, 3)", (3, "read error", 79), "soft_write(0, 3); merge(0, 3)"),
+    ],
+    ids=["unlisted snapshot", "uncopied snapshot", "false conflict", "unmerged write", "overwritten batch"],
+)
+def test_one_failed_read_of_an_only_copy_has_no_lasting_effect(before, error, afterwards):
+    def run():
+        machine = InterleavingMachine()
+        machine.start(Bounds(soft_masters=1, clients=1, extras=("entries", "operations", "disk_errors")))
+        with machine.cluster:
+            for call in (*before.split("; "), f"disk_error{error}", *afterwards.split("; "), "recover()"):
+                eval(f"machine.{call}", {"machine": machine})  # noqa: S307 - the text above
+                machine.check()
+
+    run()
+    rereading = "hammer2_cluster.replication.disks.rereading:read_twice"
+    guard = "hammer2_cluster.replication.resynchronization.old_version:OldVersion.keep_if_restored"
+    as_before = Edit(rereading, "block.is_good", "True"), Edit(guard, "batch.id != LOST_ID", "True")
+    with injected(*as_before), pytest.raises((AssertionError, DamagedError)):
+        run()
+
+
+def test_an_unreadable_root_fails_a_soft_write_with_an_error_of_that_member(machine):
+    machine.soft_write(0, 3)
+    machine.disk_error(3, "read error", after=11)
+    with pytest.raises(StoreError, match="root of the PFS"), machine.cluster.lock(0, soft=3) as file:
+        file.modify(b"new")
 
 
 @pytest.mark.parametrize("repair", ["marked_nodes", "kept_unreadable", "no_soft_fallback"])
