@@ -37,7 +37,10 @@ from hammer2_proofs.support.pieces import NotPassed, drawn_and_rest
 
 RUNS_OF_A_PIECE: Final = 100
 ONE_IN: Final = 10
-"""The sample has one in so many runs of a list, but all outcomes, losses and aimed errors, and every fifth change."""
+"""The sample has one in so many runs of a list, but all outcomes and losses, and every fifth single change.
+
+Of the disk errors, it has only the aimed ones.
+"""
 WORLDS_OF_THE_SAMPLE: Final = (
     World("MM"),
     *repairs.SMALL_WORLDS.values(),
@@ -300,6 +303,8 @@ def _split_runs(
     title, total, runs = part.runs()
     if part in (Interface.OUTCOMES, Interface.LOSSES, DiskErrors.AIMED):
         sample, rest = [*runs], []
+    elif isinstance(part, DiskErrors):
+        sample, rest = [], [*runs]
     elif part is Trees.SINGLE:
         sample, rest = [*runs[::5]], [run for position, run in enumerate(runs) if position % 5]
     else:
