@@ -36,6 +36,7 @@ from hammer2_proofs.original.interleavings.parts import (
     AllRules,
     Classes,
     CompareRenumbering,
+    DiskErrors,
     Explore,
     Interface,
     OnCluster,
@@ -61,7 +62,10 @@ STANDARD: Final[Sequence[Part]] = (
     Explore(World("MM")),
     Replay(OF_HARD_WRITES, depth=1),
     # The unlimited world of three masters contains the other small ones.
-    *(Explore(repairs.SMALL_WORLDS[name]) for name in ("soft members", "miscounted masters", "all routes")),
+    *(
+        Explore(repairs.SMALL_WORLDS[name])
+        for name in ("soft members", "one soft master", "miscounted masters", "all routes")
+    ),
     Explore(World("MMMM", writes=1, faults=2)),
     Replay(BASIC, depth=2),
     Explore(World("SMMM", clients=1, writes=2, faults=2)),
@@ -83,6 +87,8 @@ STANDARD: Final[Sequence[Part]] = (
     Retries(every=20),
     Replay(BESIDE_A_LATE_MASTER, depth=1),
     Interface.FULL_DISKS,
+    DiskErrors.AIMED,
+    DiskErrors.PAIRS,
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -108,6 +114,8 @@ DEEP: Final[Sequence[Part]] = (
     Explore(World("SMMM", writes=2, faults=2)),
     Replay(BESIDE_A_LATE_MASTER, depth=2),
     Interface.ALL_FULL_DISKS,
+    DiskErrors.ALL_PAIRS,
+    DiskErrors.TRIPLES,
 )
 
 
@@ -139,6 +147,8 @@ def summary(totals: Counter[str]) -> str:
         results.append(f"{totals['interface']:,} cases from the interface")
     if totals["retries"]:
         results.append(f"{totals['retries']:,} losses of a quorum for which an operation waits")
+    if totals["transactions"]:
+        results.append(f"{totals['transactions']:,} transactions with an error at each access of a disk")
     if totals["sequences"]:
         results.append(f"{totals['sequences']:,} short runs from prepared states")
     if totals["all rules"]:

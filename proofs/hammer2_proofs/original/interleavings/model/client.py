@@ -10,9 +10,16 @@ from hammer2_cluster.original.snapshot import snapshot
 from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
 from hammer2_proofs.original.interleavings.invariants import check_parent, violation
 from hammer2_proofs.original.interleavings.model import snapshots
-from hammer2_proofs.original.interleavings.model.memory import FILE_KEY, Memory, block_of, pfs_root_of, stamp_in
+from hammer2_proofs.original.interleavings.model.memory import (
+    DISTANT_KEY,
+    FILE_KEY,
+    Memory,
+    block_of,
+    pfs_root_of,
+    stamp_in,
+)
 from hammer2_proofs.original.interleavings.model.runner import CheckingRunner
-from hammer2_proofs.original.interleavings.model.values import Holder
+from hammer2_proofs.original.interleavings.model.values import DRAFT, Holder
 from hammer2_proofs.original.interleavings.subject import Answer, Reply
 from hammer2_spec.original.cluster_rules import is_locked
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, Lookup, Modify, PfsType, Resolve
@@ -39,6 +46,7 @@ class WriteRoute(StrEnum):
     RESIZE = "after resize"
     PFS_ROOT = "after use as a PFS root"
     ATTRIBUTES = "with new attributes"
+    SECOND_WRITE = "after a first write, a new lookup and a read"
 
 
 class _Refused(Exception):
@@ -96,6 +104,8 @@ class Client:
                     self._resize_file()
                 case WriteRoute.PFS_ROOT:
                     self._use_as_pfs_root()
+                case WriteRoute.SECOND_WRITE:
+                    self._write_and_look_up_again()
             self._expect_success(self._on.call(modifying.modify, self.file, flags), self.file)
             if route is WriteRoute.ATTRIBUTES:
                 set_attributes(self._on.apply, deref(self.file), self._on.quorum_in(deref(self.file)))
@@ -175,12 +185,15 @@ class Client:
         self._expect_success(file.error, file)
         check_parent(self.directory, file)
 
-    def _read(self, file: Cluster) -> int:
+    def _load(self, file: Cluster) -> int | None:
         reads: list[Iocb] = []
         data.load_async(self._on, file, reads.append, None)
         [read] = reads
-        if not read.error:
-            return stamp_in(cast("bytes", read.dio or deref(read.chain).data))
+        return None if read.error else stamp_in(cast("bytes", read.dio or deref(read.chain).data))
+
+    def _read(self, file: Cluster) -> int:
+        if (stamp := self._load(file)) is not None:
+            return stamp
         if untried := self._quorum - self._struck_nodes:
             raise violation("a_read_tries_every_copy", f"masters {sorted(untried)} have the data")
         raise _Refused
@@ -190,6 +203,41 @@ class Client:
     def _rely_on_directory(self) -> None:
         """A master whose directory is unreadable cannot take part in a change below it."""
         self._struck_nodes.update(self._quorum - self._on.quorum_in(self.directory))
+
+    def _write_and_look_up_again(self) -> None:
+        """No tid shows which nodes lack a write before its commit, and a new lookup clears their errors."""
+        self._expect_success(self._on.call(modifying.modify, self.file, 0), self.file)
+        deref(data.wdata(self.file).data)[:] = block_of(DRAFT)
+        self._expect_success(self._on.call(modifying.modsync, self.file), self.file)
+        self._on.call(locking.unlock, self.file)
+        self._on.apply(locking.resolve, self.directory)  # a node may have crashed since its last vote
+        self._rely_on_directory()
+        try:
+            if self._read(self._find_file(LockRoute.LOOKUP, shared=False)) != DRAFT:
+                raise violation("a_client_reads_its_own_write", "a new lookup finds the old data")
+            if self._is_soft:
+                self._create_a_neighbour()
+        except _Refused:
+            self._check_after_refusal()
+            raise
+
+    def _create_a_neighbour(self) -> None:
+        """The search reads the directory again, and the creation writes it. Each can fail on the soft master."""
+        self._on.call(lookups.lookup, self.directory, 0, DISTANT_KEY, DISTANT_KEY, Lookup.ALWAYS)
+        self._expect_success(self.directory.error, self.directory)
+        error, entry = self._on.call(
+            topology.create, None, self.directory, None, DISTANT_KEY, 0, BrefType.INODE, INODE_BYTES, 0
+        )
+        self._expect_success(error, entry)
+        self._on.call(locking.unlock, entry)
+
+    def _check_after_refusal(self) -> None:
+        """The nodes that lack the first write must not stand in for those that have failed since."""
+        if self.file is not None:
+            self._on.call(locking.unlock, self.file)
+        self.file, _ = self._on.call(lookups.lookup, self.directory, 0, FILE_KEY, FILE_KEY, Lookup.ALWAYS)
+        if self.file is not None and not self.file.error and self._load(self.file) not in (None, DRAFT):
+            raise violation("a_client_reads_its_own_write", "a lookup after a refusal finds the old data")
 
     def _delete_file(self) -> None:
         self._rely_on_directory()
