@@ -263,7 +263,10 @@ class Member(ABC):
                     if view.ids[-1:] == ids[-1:]:
                         at_once(writing.seal(volume, view.batches[-1], is_sealed=False))
             raise
-        return attempts[-1]  # the earlier ones had no effect
+        merged = attempts[-1]  # the earlier ones had no effect
+        if ids[-1:] == [LOST_ID] and not merged.damage:  # it has become readable, but too late to be sealed
+            return merged._replace(damage=f"node {self.node}: its newest writes could not be read; merge again")
+        return merged
 
     def _seal(self, purpose: Purpose) -> tuple[list[bytes], bool]:
         """End the open batch. Return the ids of all batches, and whether one was open."""

@@ -29,6 +29,7 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
     is_a_store = steps.chains.content is Content.FILES
     target = steps.target
     sources.outage = ""  # the copy of the live tree has got past any earlier one
+    sources.failed_reads.clear()
     roots = await sources.pin_all()
     live = with_lenders(live, roots.get(leading(live).key, {}))
     copy = SnapshotCopy(sources.replicas(), steps.root.volume, steps.at_target, steps.chains.content)
@@ -52,6 +53,8 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
             else:
                 await copy.stage(snapshot.copies)
 
+    if sources.failed_reads[sources.primary] and not is_a_store:  # no catalog names the snapshots that would be lost
+        raise Interrupted(f"the snapshots of node {sources.primary} cannot be read")
     missing = [snapshot for snapshot in catalog.snapshots.values() if not snapshot.copies]
     if copy.is_incomplete or missing:
         sources.require_no_outage()

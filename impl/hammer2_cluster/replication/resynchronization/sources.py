@@ -1,5 +1,6 @@
 """The nodes from which one pass of a resync reads."""
 
+from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from functools import partial
@@ -66,6 +67,8 @@ class Sources:
         self.has_snapshots = False
         self.outage = ""
         """The last I/O error. Unlike a wrong check code it may pass, so it is no reason to give up a block."""
+        self.failed_reads: Final[Counter[int]] = Counter()
+        """By node."""
 
     def pin(self, volume: Volume) -> None:
         """Keep a node's flushed trees readable until the pass ends. Runs at the node."""
@@ -149,6 +152,7 @@ class Sources:
         steps = self._steps
         block = await self._read_quietly(node, entry)
         if not block.is_good:
+            self.failed_reads[node] += 1
             # A repair queues no other: two nodes that have lost the same block would take turns for ever.
             if node != steps.target and steps.target not in steps.failures.unreadable:
                 steps.failures.cannot_be_read(node, path[:-1])

@@ -98,35 +98,46 @@ def test_the_mark_of_a_sound_master_is_no_excuse(machine, monkeypatch):
 
 
 MISSED_SNAPSHOT = "fail(0); lock_directory(0); create(0, 9); snapshot(0); unlock(0); reconnect(0)"
+WITHOUT_REREADING = Edit("hammer2_cluster.replication.disks.rereading:read_twice", "block.is_good", "True")
+
+
+def run(before, error, afterwards, times=1):
+    machine = InterleavingMachine()
+    machine.start(Bounds(soft_masters=1, clients=1, extras=("entries", "operations", "disk_errors")))
+    with machine.cluster:
+        for call in (*before.split("; "), f"disk_error{error}", *afterwards.split("; "), "recover()"):
+            eval(f"machine.{call}", {"machine": machine})  # noqa: S307 - the text of the tests below
+            machine.check()
+            if call.startswith("disk_error"):
+                engine_of(machine.cluster).devices[error[0]].faults[-1].times = times
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("before", "error", "afterwards"),
-    [
-        (MISSED_SNAPSHOT, (1, "read error", 23), "resync(0)"),
-        (MISSED_SNAPSHOT, (1, "corruption", 24), "resync(0)"),
-        ("soft_write(0, 3)", (3, "read error", 18), "soft_write(0, 3); merge(0, 3)"),
-        ("soft_write(0, 3)", (3, "read error", 42), "soft_write(0, 3); merge(0, 3)"),
-        ("soft_write(0, 3)", (3, "read error", 79), "soft_write(0, 3); merge(0, 3)"),
-    ],
-    ids=["unlisted snapshot", "uncopied snapshot", "false conflict", "unmerged write", "overwritten batch"],
-)
-def test_one_failed_read_of_an_only_copy_has_no_lasting_effect(before, error, afterwards):
-    def run():
-        machine = InterleavingMachine()
-        machine.start(Bounds(soft_masters=1, clients=1, extras=("entries", "operations", "disk_errors")))
-        with machine.cluster:
-            for call in (*before.split("; "), f"disk_error{error}", *afterwards.split("; "), "recover()"):
-                eval(f"machine.{call}", {"machine": machine})  # noqa: S307 - the text above
-                machine.check()
+@pytest.mark.parametrize("times", [1, 2, 3])
+@pytest.mark.parametrize("error", [(1, "read error", 23), (1, "corruption", 24)], ids=["unlisted", "uncopied"])
+def test_a_resync_loses_no_snapshot_that_its_source_fails_to_read(error, times):
+    run(MISSED_SNAPSHOT, error, "resync(0)", times)
+    stage = "hammer2_cluster.replication.resynchronization.snapshot_staging:stage_snapshots"
+    as_before = WITHOUT_REREADING, Edit(stage, "sources.failed_reads[sources.primary]", "False")
+    with injected(*as_before), pytest.raises(AssertionError, match="have the snapshots"):
+        run(MISSED_SNAPSHOT, error, "resync(0)", times)
 
-    run()
-    rereading = "hammer2_cluster.replication.disks.rereading:read_twice"
+
+@pytest.mark.slow
+@pytest.mark.parametrize("after", [18, 42, 79], ids=["false conflict", "unmerged write", "overwritten batch"])
+def test_one_failed_read_of_a_soft_write_has_no_lasting_effect(after):
+    program = "soft_write(0, 3)", (3, "read error", after), "soft_write(0, 3); merge(0, 3)"
+    run(*program)
     guard = "hammer2_cluster.replication.resynchronization.old_version:OldVersion.keep_if_restored"
-    as_before = Edit(rereading, "block.is_good", "True"), Edit(guard, "batch.id != LOST_ID", "True")
-    with injected(*as_before), pytest.raises((AssertionError, DamagedError)):
-        run()
+    report = "hammer2_cluster.replication.outbox.member:Member._commit_batches"
+    as_before = Edit(guard, "batch.id != LOST_ID", "True"), Edit(report, "not merged.damage", "False")
+    with injected(WITHOUT_REREADING, *as_before), pytest.raises((AssertionError, DamagedError)):
+        run(*program)
+
+
+@pytest.mark.slow
+def test_a_merge_reports_a_write_that_it_has_twice_failed_to_read():
+    run("soft_write(0, 3)", (3, "read error", 42), "soft_write(0, 3); merge(0, 3)", times=2)
 
 
 def test_an_unreadable_root_fails_a_soft_write_with_an_error_of_that_member(machine):
