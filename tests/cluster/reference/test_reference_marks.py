@@ -1,8 +1,12 @@
 """Each client has its own marks, which keep a write within one transaction, and do not outlast it."""
 
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import count, product
+
 import pytest
 
-from hammer2_cluster.reference import ReferenceCluster
+from hammer2_cluster.reference import NoQuorumError, ReferenceCluster, UnknownOutcomeError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.disk import Phase
 from hammer2_cluster.reference.inspection import disks_of
@@ -11,22 +15,28 @@ from hammer2_cluster.storage.device.device import ReadError
 pytestmark = pytest.mark.slow
 
 
-def after_a_write_and_a_rename(failing_read, **options):
-    """Return the file's content. The slave's unfinished resync keeps the workers from evicting master 0 in time."""
+@contextmanager
+def with_read_errors(*failing_reads, **options):
+    """Let one read of each of the first masters fail. The slave's unfinished resync delays their eviction."""
     with ReferenceCluster(slaves=1, clients=1, **options) as cluster:
         with cluster.lock_directory() as directory:
             directory.create(b"a", b"old")
+            directory.create(b"z", b"old")
         cluster.restart()  # empties the caches
         cluster.lock_directory().unlock()
         cluster.resync(3, halfway=True)
-        phases = []
+        for node, failing_read in enumerate(failing_reads):
+            disks_of(cluster)[node].on_phase = partial(fail_once, failing_read, count(1))
+        yield cluster
 
-        def fail_once(phase):
-            phases.append(phase)
-            if phase is Phase.READ and phases.count(phase) == failing_read:
-                raise ReadError("a transient error")
 
-        disks_of(cluster)[0].on_phase = fail_once
+def fail_once(failing_read, reads, phase):
+    if phase is Phase.READ and next(reads) == failing_read:
+        raise ReadError("a transient error")
+
+
+def after_a_write_and_a_rename(failing_read, **options):
+    with with_read_errors(failing_read, **options) as cluster:
         with cluster.lock_directory() as directory:
             directory.modify(b"a", b"new")
             directory.rename(b"a", b"b")
@@ -37,6 +47,26 @@ def after_a_write_and_a_rename(failing_read, **options):
 @pytest.mark.parametrize(("options", "contents"), [({}, {b"new"}), ({"semantics": "-marked_nodes"}, {b"new", b"old"})])
 def test_only_the_marks_keep_a_write_from_a_transient_read_error(options, contents):
     assert {after_a_write_and_a_rename(read, **options) for read in range(1, 7)} == contents
+
+
+def after_two_writes(*failing_reads):
+    """Return whether they were acknowledged, and how many masters have both."""
+    with with_read_errors(*failing_reads) as cluster:
+        is_acknowledged = False
+        with suppress(NoQuorumError, UnknownOutcomeError):
+            with cluster.lock_directory() as directory:
+                directory.modify(b"z", b"new")
+                directory.modify(b"a", b"new")
+            is_acknowledged = True
+        return is_acknowledged, sum(
+            cluster.entries(node).items() >= {(b"a", b"new"), (b"z", b"new")} for node in range(3)
+        )
+
+
+def test_two_masters_that_each_miss_a_write_make_no_majority():
+    results = [after_two_writes(*reads) for reads in product([4, 5, 99], repeat=2)]
+    assert {is_acknowledged for is_acknowledged, _ in results} == {False, True}
+    assert all(masters >= 2 for is_acknowledged, masters in results if is_acknowledged)
 
 
 def test_create_accepts_the_pfs_of_a_chain():
