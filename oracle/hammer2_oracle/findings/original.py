@@ -24,6 +24,7 @@ from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_proofs.original.decision.examples import Example, drawn, judge
 from hammer2_proofs.original.operations import sequences
+from hammer2_proofs.original.operations.judge import PERVASIVE
 from hammer2_proofs.original.operations.search import Coverage, search
 from hammer2_spec.original.decision.advice import GROUPS
 from hammer2_spec.original.decision.configuration import FOREIGN
@@ -170,7 +171,8 @@ def problems_of(repair: str) -> Iterator[str]:
         ]
         if found.trace not in map(decode, STORED.read_bytes().splitlines()):
             yield "the stored trace differs; run make regenerate"
-        if repair not in ACROSS_CALLS and case.run(SEED, example.picks)[2] is None:
+        is_judged_in_the_original = repair not in (*PERVASIVE, *ACROSS_CALLS)
+        if is_judged_in_the_original and case.run(SEED, example.picks)[2] is None:
             yield "the original passes the counterexample"
         if case.run(REPAIRED, example.picks)[2] is not None:
             yield "the counterexample still fails with the repair"
