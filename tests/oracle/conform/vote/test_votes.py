@@ -10,6 +10,7 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.cli.commands.harness import DIRECTORY
+from hammer2_spec.upstream.vote.repairs import parse
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
@@ -122,7 +123,7 @@ def test_a_bad_baseline_is_rejected_and_kept(text):
 @pytest.mark.parametrize("semantics", ["repaired", "+sound_copies,+done_ends"])
 def test_repairs_are_inferred(semantics):
     report = conform("--semantics", "auto", port=(sys.executable, str(ROOT / "tests/ports/vote_port.py"), semantics))
-    assert (report["status"], report["parts"]["collect"]["semantics"]) == (0, semantics)
+    assert (report["status"], parse(report["parts"]["collect"]["semantics"])) == (0, parse(semantics))
 
 
 def test_the_one_node_profile_accepts_the_bsd_form_and_finds_its_bugs():
