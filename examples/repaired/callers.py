@@ -7,18 +7,11 @@ The clusters that a call gets as arguments are the kept clusters of inodes.
 
 from typing import Self
 
-import accessors
-import ascent
-import loading
-import locking
-import lookups
-import snapshots
-import topology
-import writes
 from filesystem import Filesystem, Refused
-from marks import SOFT
-from structures import Blockref, Cluster, Iocb, nodes_with, owner_of, slots_of
 
+from hammer2_plain import accessors, ascent, loading, locking, lookups, snapshots, topology, writes
+from hammer2_plain.marks import SOFT
+from hammer2_plain.structures import Blockref, Cluster, Iocb, nodes_with, owner_of, slots_of
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Delete, Lookup
 
 EXCLUSIVE = 0

@@ -9,11 +9,12 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import callers
-import interleave
 import pytest
-import vote
-from schedules import Choices
-from tree import Tree
+
+from hammer2_plain import vote
+from hammer2_proofs.plain.threads import interleave
+from hammer2_proofs.plain.threads.schedules import Choices
+from hammer2_proofs.plain.threads.tree import Tree
 
 SCHEDULES = pytest.StashKey[int]()
 

@@ -2,7 +2,7 @@
 
 from typing import Protocol
 
-from structures import Below, Cluster
+from hammer2_plain.structures import Below, Cluster
 
 
 class Refused(Exception):

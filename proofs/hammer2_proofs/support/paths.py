@@ -6,14 +6,14 @@ from typing import Final
 
 _PACKAGE: Final = Path(__file__).resolve().parents[1]
 
-PACKAGES: Final = ("hammer2_spec", "hammer2_cluster", "hammer2_proofs", "hammer2_oracle")
+PACKAGES: Final = ("hammer2_spec", "hammer2_plain", "hammer2_cluster", "hammer2_proofs", "hammer2_oracle")
 INSTALLED: Final = (_PACKAGE / "data").is_dir()
 """Whether this code runs from a wheel, which has a copy of data/ and no tests/ or tools/."""
 ROOT: Final = _PACKAGE.parent if INSTALLED else _PACKAGE.parents[1]
 """The checkout, or the directory that the packages are installed in."""
 DATA: Final = (_PACKAGE if INSTALLED else ROOT) / "data"
 EXAMPLES: Final = (DATA if INSTALLED else ROOT) / "examples"
-PLAIN_PORT: Final = EXAMPLES / "repaired"
+PLAIN_PORT: Final = (ROOT if INSTALLED else ROOT / "impl") / "hammer2_plain"
 RESULTS: Final = _PACKAGE / "results"
 
 

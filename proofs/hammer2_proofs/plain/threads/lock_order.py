@@ -27,9 +27,8 @@ The argument leaves out a flush that runs beside other calls, and filesystems th
 from collections.abc import Callable, Mapping
 from enum import Enum
 
-from marks import SOFT
-from structures import Chain, Pfs, nodes_with, owner_of
-
+from hammer2_plain.marks import SOFT
+from hammer2_plain.structures import Chain, Pfs, nodes_with, owner_of
 from hammer2_spec.vocabulary import BrefType, PfsType
 
 Path = tuple[tuple[int, str], ...]

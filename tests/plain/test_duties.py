@@ -4,25 +4,18 @@ from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 
-import accessors
-import ascent
 import callers
-import failures
-import locking
-import lookups
 import pytest
-import snapshots
-import topology
-import writes
 from callers import EXCLUSIVE, Held, check, copy_of, find, take_guard
-from chain_locks import ChainLocks
 from filesystem import Refused
-from interleave import LAYOUTS, Failure, Scenario, run
 from memory import Memory
-from schedules import Schedule, all_schedules
-from structures import Blockref, Item
-from tree import JUNK, Tree
 
+from hammer2_plain import accessors, ascent, failures, locking, lookups, snapshots, topology, writes
+from hammer2_plain.structures import Blockref, Item
+from hammer2_proofs.plain.threads.chain_locks import ChainLocks
+from hammer2_proofs.plain.threads.interleave import LAYOUTS, Failure, Scenario, run
+from hammer2_proofs.plain.threads.schedules import Schedule, all_schedules
+from hammer2_proofs.plain.threads.tree import JUNK, Tree
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, INODE_BYTES, KEY_MAX, BrefType, Error, Lookup, PfsType, Resolve
 
 DEADLOCK = "deadlock"

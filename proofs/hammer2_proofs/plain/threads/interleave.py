@@ -14,12 +14,12 @@ from itertools import combinations, permutations, product
 from typing import NamedTuple
 
 from filesystem import Refused
-from marks import SOFT
-from schedules import Choices, Schedule, all_schedules
-from serial_model import MOST_CHANGES, Element, Serial
-from structures import nodes_with
-from tree import NO_ROOM, Block, Node, Tree, block, entries_of
 
+from hammer2_plain.marks import SOFT
+from hammer2_plain.structures import nodes_with
+from hammer2_proofs.plain.threads.schedules import Choices, Schedule, all_schedules
+from hammer2_proofs.plain.threads.serial_model import MOST_CHANGES, Element, Serial
+from hammer2_proofs.plain.threads.tree import NO_ROOM, Block, Node, Tree, block, entries_of
 from hammer2_spec.vocabulary import Lookup, PfsType
 
 REFUSED = "refused"

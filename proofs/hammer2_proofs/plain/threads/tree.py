@@ -7,15 +7,11 @@ it moves. Each read and each write can fail, and each insertion can find its nod
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-import failures
-import locking
-import lookups
-import topology
-from chain_locks import ChainLocks
-from lock_order import Mode, Path
-from schedules import Schedule
-from structures import Blockref, Chain, Cluster, Inode, Iocb, Item, Pfs, owner_of
-
+from hammer2_plain import failures, locking, lookups, topology
+from hammer2_plain.structures import Blockref, Chain, Cluster, Inode, Iocb, Item, Pfs, owner_of
+from hammer2_proofs.plain.threads.chain_locks import ChainLocks
+from hammer2_proofs.plain.threads.lock_order import Mode, Path
+from hammer2_proofs.plain.threads.schedules import Schedule
 from hammer2_spec.vocabulary import INODE_BYTES, BrefFlag, BrefType, ChainFlag, Error, Lookup, PfsType, Resolve
 
 KEYBITS = 4

@@ -3,9 +3,9 @@
 from collections import defaultdict
 from collections.abc import Callable
 
-from lock_order import Mode, Path, broken_rule
-from schedules import Schedule
-from structures import Chain, Pfs
+from hammer2_plain.structures import Chain, Pfs
+from hammer2_proofs.plain.threads.lock_order import Mode, Path, broken_rule
+from hammer2_proofs.plain.threads.schedules import Schedule
 
 
 class ChainLocks:

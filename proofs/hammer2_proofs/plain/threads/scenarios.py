@@ -3,11 +3,11 @@
 from itertools import combinations_with_replacement
 
 import callers
-import locking
 import pytest
-from interleave import CALLS, LAYOUTS, Scenario
 from test_duties import Unchecked, parent_without_a_guard, scan_without_a_guard, snapshot_without_a_guard
 
+from hammer2_plain import locking
+from hammer2_proofs.plain.threads.interleave import CALLS, LAYOUTS, Scenario
 from hammer2_spec.vocabulary import Lookup, Resolve
 
 ALL = list(CALLS)

@@ -1,0 +1,72 @@
+"""Find the package ``hammer2_plain`` in a user's folder, and let the checks import it in place of the installed one."""
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from importlib.machinery import FileFinder, ModuleSpec, SourceFileLoader
+from importlib.util import module_from_spec, spec_from_loader
+from pathlib import Path
+from types import CodeType
+from typing import Final, cast
+
+import click
+
+from hammer2_proofs import plain
+
+PACKAGE: Final = "hammer2_plain"
+CHECKS: Final = ("sequences", "threads")
+"""The packages beside this file that import the port, and so must be imported anew for a copy."""
+
+
+class Unfit(click.ClickException):
+    """A folder cannot be checked. Every command prints this line, and exits with 2."""
+
+    def __init__(self, file: Path | str, line: int, cause: str) -> None:
+        super().__init__(f"{file}:{line}: {cause}")
+
+
+def package_in(folder: Path) -> Path:
+    """Return the package of a folder that `harness plain` has written. The folder may also be that package."""
+    for package in (folder / PACKAGE, folder):
+        if (package / "__init__.py").is_file():
+            return package
+    if (folder / "vote.py").is_file():
+        cause = "is a copy from release 0.11.0, which can lose a flushed write"
+    else:
+        cause = f"has no package {PACKAGE}"
+    raise click.ClickException(f"{folder} {cause}; write a new copy with: hammer2-cluster harness plain FOLDER")
+
+
+class _FromSource(SourceFileLoader):
+    """Python trusts bytecode by the size and the second of its source, so a quick edit could go unseen. Use none."""
+
+    def get_code(self, fullname: str) -> CodeType:
+        path = self.get_filename(fullname)
+        return self.source_to_code(self.get_data(path), path)
+
+
+@contextmanager
+def importing(package: Path) -> Iterator[None]:
+    """Meanwhile, ``hammer2_plain`` is this package. Nothing stays in its folder or in ``sys.modules``."""
+    hidden = {name: sys.modules.pop(name) for name in _modules_of_the_port()}
+    attributes = {name: vars(plain).pop(name) for name in CHECKS if name in vars(plain)}
+    folder = str(package.absolute())
+    loader = _FromSource(PACKAGE, str(package.absolute() / "__init__.py"))
+    sys.path_importer_cache[folder] = FileFinder(folder, (_FromSource, [".py"]))
+    try:
+        sys.modules[PACKAGE] = module_from_spec(cast("ModuleSpec", spec_from_loader(PACKAGE, loader)))
+        loader.exec_module(sys.modules[PACKAGE])
+        yield
+    finally:
+        sys.path_importer_cache.pop(folder, None)
+        for name in _modules_of_the_port():
+            del sys.modules[name]
+        for name in CHECKS:
+            vars(plain).pop(name, None)
+        sys.modules.update(hidden)
+        vars(plain).update(attributes)
+
+
+def _modules_of_the_port() -> list[str]:
+    prefixes = (f"{PACKAGE}.", *(f"{plain.__name__}.{name}." for name in CHECKS))
+    return [name for name in sys.modules if f"{name}.".startswith(prefixes)]
