@@ -8,7 +8,7 @@ A node that stays down fails in each call, and a bad block fails in each read.
 """
 
 from dataclasses import dataclass
-from enum import Enum
+from enum import StrEnum
 
 from hammer2_plain import failures
 from hammer2_plain.structures import OP_FLAGS, Blockref, Chain, Cluster, Item, Pfs
@@ -26,22 +26,22 @@ FIRST_CONTENT = content_of(1)
 JUNK = content_of(0)
 
 
-class Fault(Enum):
+class Fault(StrEnum):
     """The things that can go wrong on a node."""
 
-    DISCONNECT = "it disconnects, and loses what it has not flushed"
-    LOAD = "a lock gets no data"
-    CHECK = "a lock gets junk, and an error"
-    MODIFY = "a modify leaves its new block unfilled"
-    EVICT = "a modified member loses its loaded data before modsync"
-    FLUSH = "a flush stores nothing"
-    FLUSH_REPLY = "a flush stores everything, but reports an error"
-    COPY = "a copy from it or to it fails"
-    REMOUNT = "a remount fails"
-    PROMISE = "a promise stores nothing"
-    PROMISE_REPLY = "a promise is stored, but reports an error"
-    RESTAMP = "a restamp stores nothing"
-    RESTAMP_REPLY = "a restamp is stored, but reports an error"
+    DISCONNECT = "disconnects"  # and loses what it has not flushed
+    LOAD = "load fails"
+    CHECK = "load gets junk"  # and an error
+    MODIFY = "modify fails"  # and leaves its new block unfilled
+    EVICT = "loses loaded data"  # between modify and modsync
+    FLUSH = "flush fails"
+    FLUSH_REPLY = "flush is unconfirmed"  # it is stored, but reports an error
+    COPY = "copy fails"  # from this node or to it
+    REMOUNT = "remount fails"
+    PROMISE = "promise fails"
+    PROMISE_REPLY = "promise is unconfirmed"
+    RESTAMP = "restamp fails"
+    RESTAMP_REPLY = "restamp is unconfirmed"
 
 
 @dataclass(frozen=True)
@@ -69,7 +69,7 @@ class Nodes:
         self.files = [self._new_file(slot) for slot in self.slots]
 
         # The rest is a record for the theorem. The port never sees it.
-        self.faults: dict[Fault, set[int]] = {fault: set() for fault in Fault}
+        self.faults: dict[Fault, set[int]] = {}
         """The nodes that have had each fault in this step."""
         self.remounted: set[int] = set()
         """The nodes that have been remounted in this step."""
@@ -83,9 +83,20 @@ class Nodes:
     def fails(self, slot: int, fault: Fault) -> bool:
         """Return whether a node has this fault now, and record it."""
         if self.happens(fault, slot):
-            self.faults[fault].add(slot)
+            self._record(fault, slot)
             return True
         return False
+
+    def _record(self, fault: Fault, slot: int) -> None:
+        self.faults[fault] = self.having(fault) | {slot}
+
+    def having(self, *faults: Fault) -> set[int]:
+        """Return the nodes that have had one of these faults in this step."""
+        return {slot for fault in faults for slot in self.faults.get(fault, ())}
+
+    def begin_step(self) -> None:
+        """Clear the record."""
+        self.faults, self.remounted = {}, set()
 
     def wait(self) -> set[int]:
         """Let any nodes disconnect, and return them."""
@@ -96,7 +107,7 @@ class Nodes:
 
     def disconnect(self, slot: int) -> None:
         """Let a node forget what it has not flushed, and tell the port."""
-        self.faults[Fault.DISCONNECT].add(slot)
+        self._record(Fault.DISCONNECT, slot)
         self.buffers[slot] = self.disks[slot].content
         failures.disconnect(self.pfs, slot)
 

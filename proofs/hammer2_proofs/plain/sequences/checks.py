@@ -1,0 +1,73 @@
+"""The runs of the machine and of the search that `hammer2-cluster test` and `make verify` make."""
+
+import inspect
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+from unittest.mock import patch
+
+import hypothesis
+from hypothesis import HealthCheck, Phase, settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from hammer2_plain import vote
+from hammer2_proofs.plain.sequences.machine import PlainMachine
+from hammer2_proofs.plain.sequences.program import broken_by
+from hammer2_proofs.plain.sequences.search import Search
+
+RUNS: Final = 150
+SMALL_CLUSTERS: Final = ("M", "MM", "SM", "sm", "mm")
+"""These take any number of faults in each step. In larger ones, each node has at most one."""
+SETTINGS: Final = settings(
+    settings.get_profile("default"),
+    stateful_step_count=PlainMachine.rules_per_run,
+    phases=[Phase.generate],
+    database=None,
+    deadline=None,
+    report_multiple_bugs=False,
+    suppress_health_check=list(HealthCheck),  # the result must not depend on the load of the computer
+)
+
+Check = Callable[[], str]
+"""It returns a line for the user, or raises Broken."""
+
+
+def machine_checks(seed: int, deep: bool) -> list[Check]:
+    """Return the runs of the machine."""
+    return [partial(run_machine, seed, RUNS * 20 if deep else RUNS)]
+
+
+def search_checks(deep: bool) -> list[Check]:
+    """Return the searches, the quickest first."""
+    checks: list[Check] = [partial(run_search, SMALL_CLUSTERS, "INODE", faults_per_node=99)]
+    checks.append(partial(run_search, ("MMM",)))
+    if deep:
+        checks += [partial(run_search, ("SMM", "smm", "mmm")), partial(run_search, ("MMM",), faults_per_node=2)]
+    return checks
+
+
+def run_machine(seed: int, runs: int) -> str:
+    """Run the machine."""
+    machines: list[PlainMachine] = []
+
+    def new_machine() -> PlainMachine:
+        machines[:] = [PlainMachine()]
+        return machines[0]
+
+    try:
+        run_state_machine_as_test(hypothesis.seed(seed)(new_machine), settings=settings(SETTINGS, max_examples=runs))
+    except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
+        raise broken_by(machines[0].program, error) from None
+    return f"Tested by the machine: {runs:,} runs on one to eight nodes, with seed {seed}"
+
+
+def run_search(clusters: tuple[str, ...], file_type: str = "DATA", faults_per_node: int = 1) -> str:
+    """Search some clusters to their fixed points."""
+    started, counts = time.process_time(), []
+    # The contracts of this vote are proved, and would take most of the time.
+    with patch.object(vote, "decide", inspect.unwrap(vote.decide)):
+        for roles in clusters:
+            states = sum(1 for _ in Search(roles, file_type, faults_per_node).states())
+            counts.append(f"{states:,} states of {roles}")
+    return f"Searched in every order: {', '.join(counts)}, in {time.process_time() - started:.0f} CPU-seconds"
