@@ -166,7 +166,7 @@ def sound_machines(monkeypatch):
     ("options", "expected"),
     [
         ([], {*MACHINES}),
-        (["--original-by-default"], {"resolve", "operations", "interleavings"}),
+        (["--original-by-default"], {"plain", "resolve", "operations", "interleavings"}),
         (["--original-by-default", "--machine=cluster"], {"cluster"}),
     ],
 )

@@ -18,7 +18,7 @@ def test_the_2015_code_gets_half_of_a_default_campaign_however_long_a_store_prog
         for name, seconds in round_.turns.items():
             program_seconds = store_program_seconds if name == "cluster" else 0.5
             spent[name] += program_seconds * math.ceil(seconds / program_seconds)
-    assert spent["interleavings"] + spent["operations"] + spent["resolve"] >= spent.total() / 2
+    assert spent["interleavings"] + spent["operations"] + spent["resolve"] + spent["plain"] >= spent.total() / 2
     assert spent.most_common(1)[0][0] == "interleavings"
 
 
