@@ -1,105 +1,94 @@
-"""The machine and the search of examples/repaired can fail, and the reductions lose no state."""
+"""The machine and the search can fail, their reports can be run, and the reductions lose no state."""
 
-import importlib
-import os
-import re
-import shutil
 import subprocess
 import sys
-from pathlib import Path
+from importlib import import_module
 
 import pytest
 
-from tests.support.paths import ROOT
+from hammer2_proofs.plain.copies import importing
+from hammer2_proofs.plain.sequences import search
+from hammer2_proofs.plain.sequences.invariant import check_invariant
+from tests.plain.wrong_copies import WRONG_COPIES, edited_copy
 
-pytestmark = pytest.mark.long
-
-EXAMPLE = ROOT / "examples" / "repaired"
-MARK = "pfs.behind |= new_marks(pfs, took, touched)"
-RULE = "nodes - took if took else touched"
-FLUSH = "    flush(disks, pfs, is_soft)"
-COPY = "error = disks.copy(source, slot)"
-WEAKER_RULES = {
-    "no-marks": ("marks.py", MARK, ""),
-    "only-accepted-writes-mark": ("marks.py", RULE, "nodes - took if len(took) > 1 else set()"),
-    "refusal-marks-only-failed": ("marks.py", RULE, "nodes - took if len(took) > 1 else touched - took"),
-    "refusal-is-discarded": ("marks.py", RULE, "nodes - took if len(took) > 1 or nodes <= touched else touched"),
-    "damage-is-not-marked": ("marks.py", RULE, "nodes - took if took else set()"),
-    "disconnect-does-not-mark": ("failures.py", '"""\n    pfs.behind.add(slot)', '"""'),
-    "marked-nodes-are-flushed": ("failures.py", "sorted(masters - pfs.behind)", "sorted(masters)"),
-    "failed-flush-does-not-mark": ("failures.py", "pfs.behind.add(slot)\n    quorum", "masters -= {slot}\n    quorum"),
-    "minority-acknowledges-flush": ("failures.py", "// 2 + 1", "// 2"),
-    "resync-does-not-flush": ("failures.py", FLUSH, ""),
-    "resync-needs-a-quorum": ("failures.py", FLUSH, "    if flush(disks, pfs, is_soft): return 1"),
-    "resync-only-if-marked": ("failures.py", FLUSH, f"    if slot not in pfs.behind: return 0\n{FLUSH}"),
-    "resync-tries-one-source": ("failures.py", "continue  #", "break  #"),
-    "resync-marks-before-the-copy": ("failures.py", COPY, f"pfs.behind.add(slot); {COPY}"),
-    "mount-does-not-mark": ("failures.py", "if tid == newest", "if True"),
-    "mount-by-a-majority": ("failures.py", "len(tids) < count", "2 * len(tids) <= count"),
-}
+SEQUENCES = "hammer2_proofs.plain.sequences"
+long = pytest.mark.long
 
 
-def failing_steps(folder, bug, *options):
-    """Run pytest on a copy of the example with a bug, and return the steps of its counterexample."""
-    name, old, new = WEAKER_RULES[bug]
-    file = shutil.copytree(EXAMPLE, folder / "copy", ignore=shutil.ignore_patterns("__pycache__")) / name
-    assert file.read_text().count(old) == 1
-    text = file.read_text().replace(old, new)
-    if name == "marks.py":  # its contracts would fail before an invariant does
-        text = re.sub(r"@icontract.*\n", "", text)
-    file.write_text(text)
-    command = [sys.executable, "-m", "pytest", "-rN", "copy", *options]
-    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-    assert re.search(r"(?m)^E .*(AssertionError|ViolationError)", done.stdout), done.stdout
-    return re.findall(r"state\.(lock|modify|unlock|fail|reconnect|flush|resync|restart|heal)\(", done.stdout)
+def report_of(package, check, *arguments):
+    with importing(package), pytest.raises(import_module(f"{SEQUENCES}.program").Broken) as broken:
+        getattr(import_module(f"{SEQUENCES}.checks"), check)(*arguments)
+    return str(broken.value)
 
 
-@pytest.mark.parametrize("seed", range(5))
-def test_without_the_marks_the_machine_fails_within_ten_steps(seed, tmp_path):
-    assert 0 < len(failing_steps(tmp_path, "no-marks", "-k", "three_masters", f"--hypothesis-seed={seed}")) <= 10
+def program_in(report):
+    return "\n".join(line for line in report.splitlines() if line.startswith(("from ", "run")))
 
 
-@pytest.mark.parametrize("bug", WEAKER_RULES)
-def test_the_search_refutes_a_weaker_rule_within_ten_steps(bug, tmp_path):
-    assert 0 < len(failing_steps(tmp_path, bug, "-k", "MMM")) <= 10
+def summaries(states):
+    return {search.summary(state.run().client) for state in states}
 
 
-def test_the_tutorial_breaks_the_vote_and_loses_a_write(tmp_path):
-    page = (ROOT / "docs/tutorial/first-steps.md").read_text()
-    breaking, refutation, passing, failing, program = re.findall(r"(?s)```(?:sh|text|python)\n(.*?)```", page)
-    shutil.copytree(EXAMPLE, tmp_path / "examples/repaired")
-    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
-
-    def run(*command, folder=tmp_path):
-        return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False).stdout
-
-    assert run("/bin/sh", "-c", breaking).startswith(refutation)
-    assert "1 passed" in run("/bin/sh", "-c", passing)
-    assert "lacks the last write, and has no mark" in run("/bin/sh", "-c", failing)
-    program = f"from test_machine import *\n{program}state.unlock(); state.lock(); print(accessors.rdata(state.file))"
-    assert "b'bb'" in run(sys.executable, "-c", program, folder=tmp_path / "examples/repaired")
-    assert "b'aa'" in run(sys.executable, "-c", program, folder=tmp_path / "build/repaired")
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [name for name, edit in WRONG_COPIES.items() if edit.get("roles") != ""])
+def test_the_search_refutes_a_wrong_copy_with_a_short_program(name, tmp_path):
+    edit = WRONG_COPIES[name]
+    report = report_of(edited_copy(tmp_path, edit), "run_search", ("MMM",), edit.get("file_type", "DATA"))
+    assert 0 < report.count("run.take(") <= 10
+    exec(program_in(report), {})  # noqa: S102 - the program must pass on the port itself
 
 
-@pytest.fixture
-def searching(monkeypatch):
-    monkeypatch.syspath_prepend(EXAMPLE)
-    return importlib.import_module("test_search")
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=long) for seed in range(1, 5))])
+@pytest.mark.parametrize("name", ["no-marks", "flush-reads-the-marks-once", "mount-is-naive"])
+def test_the_machine_finds_a_wrong_copy_and_its_program_fails_in_that_folder(name, seed, tmp_path):
+    report = report_of(edited_copy(tmp_path, WRONG_COPIES[name]), "run_machine", seed, 150)
+    assert 0 < report.count("run.take(") <= 15
+    command = [sys.executable, "-B", "-c", program_in(report)]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert report.splitlines()[0] in done.stderr
 
 
-def test_the_reductions_lose_no_state_of_two_masters(searching):
-    roles = [searching.ROLES["M"]] * 2
-    machine = searching.Machine(roles)
-    unreduced = searching.search(machine, reduced=False)
-    reduced_afterwards = set()
-    for state in unreduced.values():
-        searching.load(machine, state)
-        searching.reduce(machine)
-        reduced_afterwards.add(searching.summary(machine))
-    assert reduced_afterwards == set(searching.search(searching.Machine(roles)))
-    assert len(unreduced) == 11_200
+@pytest.mark.parametrize(
+    ("roles", "count"),
+    [
+        *[("M", 12), ("MM", 76), ("SM", 73), ("sm", 73), ("mm", 126)],
+        *(pytest.param(*case, marks=long) for case in [("SMM", 0), ("smm", 0), ("MMM", 4210)]),
+    ],
+)
+def test_every_state_has_the_invariant_on_which_the_reductions_rely(roles, count):
+    states = list(search.Search(roles).states())
+    for state in states:
+        check_invariant(state.run().client)
+    assert len(states) == count
 
 
-@pytest.mark.parametrize(("roles", "states"), [("SMM", 726), ("smm", 2276)])
-def test_every_order_on_two_masters_and_a_slave(searching, roles, states):
-    searching.test_every_order_of_the_rules_keeps_the_invariants(roles, states)
+@pytest.mark.slow
+@pytest.mark.parametrize("roles", ["MM", "mm", pytest.param("SMM", marks=long), pytest.param("MMM", marks=long)])
+def test_trying_all_faults_in_every_state_finds_no_further_state(roles, monkeypatch):
+    reduced = summaries(search.Search(roles).states())
+    monkeypatch.setattr(search.Search, "view_of", lambda *_: object())
+    assert summaries(search.Search(roles).states()) == reduced
+
+
+@long
+def test_a_search_that_tells_more_states_apart_finds_no_further_class(monkeypatch):
+    """It keeps the memory of marked nodes, the distances of the epochs up to 3, and all restarts."""
+    summary = search.summary
+
+    def finer(client):
+        nodes = client.nodes
+        memory = [(file.flags, file.error, nodes.content(file.hmp) == client.expected) for file in nodes.files]
+        distance = (nodes.volume_tids[0] >> 32) - (nodes.volume_tids[1] >> 32)
+        return summary(client), tuple(memory), max(-3, min(distance, 3))
+
+    reduced = summaries(search.Search("MM").states())
+    with monkeypatch.context() as patch:
+        patch.setattr(search, "summary", finer)
+        patch.setattr(search, "_scramble", lambda _: ())
+        patch.setattr(search, "_spacings", lambda _: [[]])
+        patch.setattr(search.Search, "view_of", lambda *_: object())
+        patch.setattr(search.Search, "is_first_restart", lambda *_: True)
+        states = list(search.Search("MM", faults_per_node=99).states())
+    assert len(states) > 5 * len(reduced)
+    assert summaries(states) == reduced
