@@ -21,7 +21,7 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache, partial
 from threading import Event
-from typing import Any, Final, Literal, TypeAlias, get_args
+from typing import Any, Final, Literal, TypeAlias, TypeVar, get_args
 
 import z3
 
@@ -30,6 +30,7 @@ from hammer2_proofs.engines.smt.values import Truth, Value, concrete, negation
 
 Solver: TypeAlias = Literal["z3", "cvc5"]
 SOLVERS: Final[tuple[Solver, ...]] = get_args(Solver)
+_Answer = TypeVar("_Answer")
 
 TIMEOUT_SECONDS: Final = 900.0
 """CPU time for one query; the hardest takes about 10 s on an idle machine."""
@@ -152,7 +153,7 @@ def discharge(obligation: Obligation, solver: Solver = "z3", timeout: float = TI
     """
     outer = _LIMIT.set(min(timeout, _LIMIT.get()))
     try:
-        return _illustrated(obligation, _in_worker(obligation, solver, _LIMIT.get()))
+        return _illustrated(obligation, _in_worker(partial(_discharge, obligation, solver, _LIMIT.get())))
     finally:
         _LIMIT.reset(outer)
 
@@ -166,9 +167,9 @@ def _illustrated(obligation: Obligation, result: Result) -> Result:
     return result
 
 
-def _in_worker(obligation: Obligation, solver: Solver, timeout: float) -> Result:
+def _in_worker(query: Callable[[], _Answer]) -> _Answer:
     try:
-        answer = WORKER.submit(copy_context().run, _discharge, obligation, solver, timeout)
+        answer = WORKER.submit(copy_context().run, query)
         while not answer.done():
             wait([answer], POLL_SECONDS)
         return answer.result()
@@ -239,6 +240,11 @@ def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprR
 def find_model(conditions: Sequence[Truth]) -> "Found":
     """Ask z3 for a model of the conditions."""
     return _ask("z3", conditions, min(TIMEOUT_SECONDS, _LIMIT.get()))
+
+
+def search(conditions: Sequence[Truth], timeout: float, options: Z3Options, tactics: Sequence[str]) -> "Found":
+    """Ask z3 for a model outside ``discharge``, with the same limit on CPU time and the same response to Ctrl-C."""
+    return _in_worker(partial(_ask, "z3", conditions, timeout, partial(_ask_z3, options=options, tactics=tactics)))
 
 
 def check_in_time(solver: z3.Solver, *assumptions: z3.BoolRef) -> z3.CheckSatResult:

@@ -1,0 +1,162 @@
+"""Conditions, as shared and-gates. A condition is a number, and its negative is its negation."""
+
+from collections.abc import Callable, Container, Iterable, Iterator
+from contextlib import contextmanager
+from functools import lru_cache
+from typing import Final, TypeAlias
+
+import z3
+
+from hammer2_proofs.engines.smt.obligations import Z3Options, search
+
+Condition: TypeAlias = int
+TRUE: Final[Condition] = 1
+FALSE: Final[Condition] = -1
+_VEILED_TRUE: Final[Condition] = 2
+
+_nodes: Final[list[frozenset[Condition] | z3.BoolRef]] = [frozenset(), frozenset(), z3.BoolVal(True)]
+_numbers: Final[dict[object, Condition]] = {frozenset(): TRUE}
+_terms: Final[dict[Condition, z3.BoolRef]] = {TRUE: z3.BoolVal(True)}
+
+
+class Undecided(Exception):
+    """The proof has no answer."""
+
+
+@contextmanager
+def scope() -> Iterator[None]:
+    """Afterwards, forget the conditions that this block has made. No value may keep one."""
+    nodes, numbers, terms = len(_nodes), len(_numbers), len(_terms)
+    try:
+        yield
+    finally:
+        both.cache_clear()
+        del _nodes[nodes:]
+        while len(_numbers) > numbers:
+            _numbers.popitem()
+        while len(_terms) > terms:
+            _terms.popitem()
+
+
+def _number(key: object, node: frozenset[Condition] | z3.BoolRef) -> Condition:
+    number = _numbers.setdefault(key, len(_nodes))
+    if number == len(_nodes):
+        _nodes.append(node)
+    return number
+
+
+def atom(formula: z3.BoolRef) -> Condition:
+    """Return the condition of a Boolean variable, or of a comparison of numbers."""
+    return _number(formula.get_id(), formula)
+
+
+def parts(condition: Condition) -> frozenset[Condition]:
+    """Return the conditions of which this one is the conjunction."""
+    node = _nodes[condition] if condition > 0 else None
+    return node if isinstance(node, frozenset) else frozenset((condition,))
+
+
+@lru_cache(maxsize=1 << 18)
+def both(*conditions: Condition) -> Condition:
+    """Return the conjunction."""
+    inputs: frozenset[Condition] = frozenset().union(*map(parts, conditions))
+    for each in inputs:
+        if each < 0 and (-each in inputs or (isinstance(node := _nodes[-each], frozenset) and node <= inputs)):
+            return FALSE
+    return next(iter(inputs)) if len(inputs) == 1 else _number(inputs, inputs)
+
+
+def either(*conditions: Condition) -> Condition:
+    """Return the disjunction."""
+    return -both(*[-each for each in conditions])
+
+
+def implies(condition: Condition, consequence: Condition) -> Condition:
+    """Return the implication."""
+    return -both(condition, -consequence)
+
+
+def select(condition: Condition, if_true: Condition, if_false: Condition) -> Condition:
+    """Return ``if_true if condition else if_false``."""
+    return if_true if if_true == if_false else either(both(condition, if_true), both(-condition, if_false))
+
+
+def same(one: Condition, other: Condition) -> Condition:
+    """Return the equivalence."""
+    return TRUE if one == other else select(one, other, -other)
+
+
+def given(known: Condition, condition: Condition) -> Condition:
+    """Return a condition that equals ``condition`` wherever ``known`` holds."""
+    return both(*parts(condition) - parts(known))
+
+
+def veiled(condition: Condition) -> Condition:
+    """Return an equal condition that simplifies no other."""
+    return either(condition, -_VEILED_TRUE)
+
+
+def _missing(root: Condition, known: Container[Condition]) -> list[Condition]:
+    """Return the nodes that a condition needs and that are not known, each after its inputs."""
+    found, stack = set(), [abs(root)]
+    while stack:
+        number = stack.pop()
+        if number not in found and number not in known:
+            found.add(number)
+            if isinstance(node := _nodes[number], frozenset):
+                stack += map(abs, node)
+    return sorted(found)
+
+
+def term(condition: Condition) -> z3.BoolRef:
+    """Return a condition as a term of z3. This uses the C interface, because ``z3.And`` is ten times slower."""
+    if condition not in _terms:
+        context = z3.main_ctx().ref()
+        for number in _missing(condition, _terms):
+            node = _nodes[number]
+            if isinstance(node, frozenset):
+                inputs = (z3.Ast * len(node))(*[term(each).ast for each in sorted(node)])
+                node = z3.BoolRef(z3.Z3_mk_and(context, len(node), inputs))
+            _terms[number] = node
+        if condition < 0:
+            _terms[condition] = z3.BoolRef(z3.Z3_mk_not(context, _terms[-condition].ast))
+    return _terms[condition]
+
+
+class Model:
+    """The values of all conditions and numbers in one of z3's models."""
+
+    def __init__(self, evaluate: Callable[[z3.ExprRef], z3.ExprRef]) -> None:
+        self._evaluate = evaluate
+        self._known: dict[Condition, bool] = {}
+
+    def number(self, number: z3.ArithRef) -> int:
+        """Return the value of a number."""
+        return int(self._evaluate(number).as_long())
+
+    def holds(self, condition: Condition) -> bool:
+        """Return the value of a condition."""
+        known = self._known
+        for number in _missing(condition, known):
+            node = _nodes[number]
+            if isinstance(node, frozenset):
+                known[number] = all(known[abs(each)] == (each > 0) for each in node)
+            else:
+                known[number] = z3.is_true(self._evaluate(node))
+        return known[abs(condition)] == (condition > 0)
+
+
+def solve(
+    conditions: Iterable[Condition],
+    seconds: float,
+    options: Z3Options = (("relevancy", 0),),
+    tactics: tuple[str, ...] = (),
+) -> Model | None:
+    """Return a model of all these conditions, or None if there is none. Raises Undecided after so much CPU time."""
+    conditions = [*conditions]
+    if FALSE in conditions:
+        return None
+    found = search([*map(term, conditions)], seconds, options, tactics)
+    if isinstance(found, str):
+        raise Undecided(found)
+    return None if found is None else Model(found)
