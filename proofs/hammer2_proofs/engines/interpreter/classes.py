@@ -2,7 +2,7 @@
 
 import inspect
 from dataclasses import dataclass
-from enum import Enum, EnumType, IntEnum
+from enum import Enum, EnumType, IntEnum, StrEnum
 from functools import lru_cache
 from types import FunctionType, NoneType
 from typing import Final, NamedTuple
@@ -20,7 +20,7 @@ class _NamedTuple(NamedTuple):
 
 
 def _special_names(kind: type) -> set[str]:
-    return {name for name in vars(kind) if name.startswith("__")}
+    return {name for name in vars(kind) if name.startswith("__")} - {"__slotnames__"}  # pickle and copy leave that
 
 
 GENERATED: Final = ("__eq__", "__setattr__")
@@ -38,7 +38,7 @@ def is_plain(kind: type) -> bool:
     if type(kind) is EnumType:
         own = [vars(kind)[name] for name in _special_names(kind)]
         is_overridden = any(inspect.isfunction(each) and each.__module__ != "enum" for each in own)
-        return kind.__bases__ in ((Enum,), (IntEnum,)) and not is_overridden
+        return kind.__bases__ in ((Enum,), (IntEnum,), (StrEnum,)) and not is_overridden
     if type(kind) is not type:
         return False
     if issubclass(kind, tuple):

@@ -77,10 +77,13 @@ def check_sound_nodes(client: Client) -> None:
 
 def check_chains(client: Client) -> None:
     """Only members are locked. A chain from before a remount keeps its error."""
+    if client.kept is not None:
+        assert client.masters() & {*client.kept.members()}, "a lookup must have found a master"
     for node in client.nodes.slots:
         chain = client.nodes.files[node]
         member = None if client.file is None else client.file.array[node].chain
         kept = None if client.kept is None else client.kept.array[node].chain
+        assert chain.bref.type == client.nodes.file_type, "a file must keep its type"
         assert member is None or member is chain or member is kept, "each member must be a known chain"
         assert chain.locks == int(chain is member), "exactly the members must be locked"
         assert chain.locks or (chain.data is None and not chain.error), "an unlocked chain has no data and no error"

@@ -117,6 +117,10 @@ class Nodes:
         if file.data is not None and not file.error and self.fails(slot, Fault.EVICT):
             self.buffers[slot], file.data = bytes(file.data), None
 
+    def can_hold(self, content: bytes) -> bool:
+        """Return whether all nodes can share these bytes. An inode needs embedded data, and must not be a root."""
+        return self.file_type == BrefType.DATA or content[OP_FLAGS] == OpFlag.DIRECTDATA
+
     def content(self, slot: int) -> bytes:
         """Return what a read without a fault would get."""
         file = self.files[slot]

@@ -87,7 +87,7 @@ class Client:
     def write(self, content: bytes) -> None:
         """Prepare the members, edit the focus, and copy the edit. More faults may come before the copy."""
         nodes = self.nodes
-        if content <= self.attempted:
+        if content <= self.attempted or not nodes.can_hold(content):
             return
         self.attempted = content
 
