@@ -1,4 +1,4 @@
-"""Hatch build hook: add data/, the plain port, and the facts that `claims` needs."""
+"""Hatch build hook: add data/, the files around the plain port, and the facts that `claims` needs."""
 
 import json
 import os
@@ -30,7 +30,7 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
         included = build_data["force_include"]
         included[str(Path(self.root, "data"))] = "hammer2_proofs/data"
         for file in Path(self.root, "examples", "repaired").iterdir():
-            if file.suffix in (".py", ".ini", ".md"):
+            if file.suffix in (".py", ".md"):
                 included[str(file)] = f"hammer2_proofs/data/examples/repaired/{file.name}"
         scan = runpy.run_path(f"{self.root}/oracle/hammer2_oracle/selfcheck/claims/marked_tests.py")["marked_tests"]
         index = Path(self._generated.name, "marked_tests.json")

@@ -1,21 +1,41 @@
-"""Calls of a filesystem that are safe in several threads. The README gives the reason for each duty that they keep.
+"""Calls of a filesystem that are safe in several threads. docs/how-to/use-threads.md explains their duties.
 
 A *guard* is a locked cluster that is passed only to ``lookup_init``, ``unlock`` and the accessors, so it neither moves
 nor loses a member. A call guards a directory or a file, works on copies of the guard, and unlocks the guard last.
 The clusters that a call gets as arguments are the kept clusters of inodes.
 """
 
-from typing import Self
-
-from filesystem import Filesystem, Refused
+from typing import Protocol, Self
 
 from hammer2_plain import accessors, ascent, loading, locking, lookups, snapshots, topology, writes
 from hammer2_plain.marks import SOFT
-from hammer2_plain.structures import Blockref, Cluster, Iocb, nodes_with, owner_of, slots_of
+from hammer2_plain.structures import Below, Blockref, Cluster, Iocb, nodes_with, owner_of, slots_of
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Delete, Lookup
 
 EXCLUSIVE = 0
 """The flags of a search without Lookup.SHARED."""
+
+
+class Refused(Exception):
+    """A call has failed. In C, it jumps to the code that unlocks its clusters, and returns an error."""
+
+
+class Filesystem(Below, Protocol):
+    """The chain layer, and the inodes in memory.
+
+    Each inode keeps an unlocked cluster, which all threads share. That cluster has a member on every unmarked node.
+    """
+
+    root: Cluster
+    """The kept cluster of the PFS's root."""
+    super_roots: Cluster
+    """The kept cluster of the super-roots. Its slots are in the order of the devices."""
+
+    def place_of(self, inode: Cluster) -> tuple[Cluster, int]:
+        """Return the kept cluster of an inode's directory, and its key there. A deleted inode keeps its last place.
+
+        The place changes only under an exclusive guard of that directory.
+        """
 
 
 class Held:

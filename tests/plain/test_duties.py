@@ -4,18 +4,17 @@ from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 
-import callers
 import pytest
-from callers import EXCLUSIVE, Held, check, copy_of, find, take_guard
-from filesystem import Refused
-from memory import Memory
 
+from examples.repaired import callers
+from examples.repaired.callers import EXCLUSIVE, Held, Refused, check, copy_of, find, take_guard
 from hammer2_plain import accessors, ascent, failures, locking, lookups, snapshots, topology, writes
 from hammer2_plain.structures import Blockref, Item
-from hammer2_proofs.plain.threads.chain_locks import ChainLocks
-from hammer2_proofs.plain.threads.interleave import LAYOUTS, Failure, Scenario, run
+from hammer2_proofs.plain.sequences.nodes import Nodes
+from hammer2_proofs.plain.threads.interleave import LAYOUTS, Failure, Scenario, run, search
 from hammer2_proofs.plain.threads.schedules import Schedule, all_schedules
 from hammer2_proofs.plain.threads.tree import JUNK, Tree
+from hammer2_proofs.plain.threads.unguarded import Unchecked, UncheckedLocks, Unguarded
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, INODE_BYTES, KEY_MAX, BrefType, Error, Lookup, PfsType, Resolve
 
 DEADLOCK = "deadlock"
@@ -23,17 +22,7 @@ WRONG_RESULT = "no serial order has these results"
 WRONG_CONTENT = "no serial order with these results leaves this content"
 
 
-class UncheckedLocks(ChainLocks):
-    def check_the_order(self, chain, mode):
-        """Let a wrong order go on, so that a test shows its harm."""
-
-
-class Unchecked(Tree):
-    locks_type = UncheckedLocks
-
-    def __init__(self, nodes, schedule):
-        super().__init__(nodes, schedule)
-        self.locks = self.locks_type(schedule, self.pfs, self.path_of)
+UNGUARDED = Unguarded(callers)
 
 
 def fails_with(reason, scenario, functions=callers, layer=Unchecked):
@@ -53,18 +42,6 @@ def fails_with(reason, scenario, functions=callers, layer=Unchecked):
 def lock_the_kept_cluster(held, inode, _mode):
     check(locking.lock(held.below, inode, Resolve.ALWAYS | Resolve.SHARED))
     return held.add(inode)
-
-
-def scan_without_a_guard(below, directory, key_beg, flags):
-    keys = []
-    with Held(below) as held:
-        cparent = held.add(lookups.lookup_init(below, directory, flags))
-        entry, key_next = lookups.lookup(below, cparent, 0, key_beg, KEY_MAX, flags)
-        while entry is not None:
-            keys.append(accessors.bref(entry).key)
-            entry, key_next = lookups.next(below, cparent, entry, key_next, key_next, KEY_MAX, flags)
-        check(cparent.error)
-    return keys
 
 
 def guard_shared(held, inode, _mode):
@@ -107,19 +84,9 @@ def find_without_a_lock(held, cparent, key, flags):
     return found
 
 
-def parent_without_a_guard(held, file):
-    cluster = held.add(lookups.lookup_init(held.below, file, EXCLUSIVE))
-    return held.add(ascent.parent(held.below, cluster)), cluster
-
-
 def guard_the_first_place(held, file):
     directory, key = held.below.place_of(file)
     return take_guard(held, directory, EXCLUSIVE), key
-
-
-def snapshot_without_a_guard(below, name):
-    with Held(below) as held:
-        check(snapshots.snapshot(below, held.add(lookups.lookup_init(below, below.root, EXCLUSIVE)), name))
 
 
 def guard_without_the_root(held, source, target):
@@ -159,14 +126,14 @@ NEGLECTS = [
     neglect(
         "a-scan-skips-no-entry",
         "scan",
-        scan_without_a_guard,
+        UNGUARDED.scan,
         Scenario(("scan-shared", "rename"), "single", preemptions=1),
         f"{WRONG_RESULT}\nthe run has {{'T1 scan-shared': [0, 1],",
     ),
     neglect(
         "a-scan-does-not-deadlock",
         "scan",
-        scan_without_a_guard,
+        UNGUARDED.scan,
         Scenario(("scan", "lookup"), "alike", preemptions=1),
         DEADLOCK,
     ),
@@ -208,7 +175,7 @@ NEGLECTS = [
     neglect(
         "parent-needs-a-guard",
         "lock_with_parent",
-        parent_without_a_guard,
+        UNGUARDED.lock_with_parent,
         Scenario(("unlink", "lookup"), "unlike", preemptions=1),
         DEADLOCK,
     ),
@@ -229,7 +196,7 @@ NEGLECTS = [
     neglect(
         "a-snapshot-guards-the-super-roots",
         "snapshot",
-        snapshot_without_a_guard,
+        UNGUARDED.snapshot,
         Scenario(("snapshot", "lookup-pfs"), "single", preemptions=1),
         DEADLOCK,
     ),
@@ -265,13 +232,13 @@ NEGLECTS = [
 
 
 @pytest.mark.parametrize(("function", "replacement", "scenario", "reason"), NEGLECTS)
-def test_a_duty_of_the_callers(function, replacement, scenario, reason, monkeypatch, assert_all_schedules_pass):
-    assert_all_schedules_pass(scenario, callers)
+def test_a_duty_of_the_callers(function, replacement, scenario, reason, monkeypatch):
+    search(scenario, callers)
     monkeypatch.setattr(callers, function, replacement)
     assert fails_with(reason, scenario)
 
 
-def test_a_refused_write_changes_nothing_else(assert_all_schedules_pass):
+def test_a_refused_write_changes_nothing_else():
     """A fault on the only node excuses the refusal and an unfinished write, but no other change."""
 
     def write(below, file):
@@ -282,13 +249,13 @@ def test_a_refused_write_changes_nothing_else(assert_all_schedules_pass):
             raise
 
     scenario = Scenario(("write",), "single", preemptions=0, faults=1)
-    assert_all_schedules_pass(scenario, callers)
-    assert fails_with(WRONG_CONTENT, scenario, SimpleNamespace(write=write))
+    search(scenario, callers)
+    assert fails_with(WRONG_CONTENT, scenario, SimpleNamespace(write=write, Refused=Refused))
 
 
-def test_a_guard_has_every_unmarked_soft_member(monkeypatch, assert_all_schedules_pass):
+def test_a_guard_has_every_unmarked_soft_member(monkeypatch):
     scenario = Scenario(("walk",), "soft", preemptions=0, faults=1)
-    assert_all_schedules_pass(scenario, callers)
+    search(scenario, callers)
     monkeypatch.setattr(callers, "lacks_a_soft_member", lambda _cluster: False)
     assert fails_with("rule 2", scenario, layer=Tree)
 
@@ -312,16 +279,16 @@ class Reloading(Tree):
         super().load(chain)
 
 
-def test_a_thread_never_waits_for_a_chain_that_it_has(assert_all_schedules_pass):
+def test_a_thread_never_waits_for_a_chain_that_it_has():
     scenario = Scenario(("lookup", "create"), "single", preemptions=1)
-    assert_all_schedules_pass(scenario, callers)
+    search(scenario, callers)
     assert fails_with(DEADLOCK, scenario, layer=Queuing)
 
 
-def test_a_failed_load_is_repeated_only_after_the_last_unlock(assert_all_schedules_pass):
+def test_a_failed_load_is_repeated_only_after_the_last_unlock():
     """A fault on the only node excuses a refusal, but not the answer that the file is absent."""
     scenario = Scenario(("lookup", "lookup"), "single", preemptions=1, faults=1)
-    assert_all_schedules_pass(scenario, callers)
+    search(scenario, callers)
     assert fails_with(f"{WRONG_RESULT}\nthe run has {{'T1 lookup': None", scenario, layer=Reloading)
 
 
@@ -379,8 +346,8 @@ def test_inode_create_flags_a_damaged_super_root_only_if_it_uses_create(layer, f
 
 
 def test_two_outvoted_masters_stop_without_a_mark_until_a_resync():
-    nodes = Memory([PfsType.MASTER] * 2)
-    nodes.disks[1] = replace(nodes.disks[1], tid=0)  # the content is the same
+    nodes = Nodes([PfsType.MASTER] * 2)
+    nodes.disks[1] = replace(nodes.disks[1], tid=0, file_tid=0)  # the content is the same
     nodes.remount(1)
     assert lookups.lookup_init(nodes, nodes.root, 0) is None
     assert nodes.pfs.behind == set()

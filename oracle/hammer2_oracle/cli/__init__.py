@@ -34,7 +34,8 @@ GROUPS: Final = {
         "fuzz": "Run the state machines with random steps.",
     },
     "Test another implementation": {
-        "harness": "Write the C, Perl or Python harness for conform.",
+        "harness": "Write a harness for conform, or a copy of the plain port.",
+        "test": "Run the machine and the searches on such a copy.",
         "conform": "Test a port or a cluster against the reference.",
         "replay": "Rerun the failures that conform saved.",
         "check": "Check recorded calls, or a history for linearizability.",

@@ -1,4 +1,4 @@
-"""``hammer2-cluster harness``: write the code that connects a port to ``conform``."""
+"""``hammer2-cluster harness``: write the code that connects a port to ``conform``, or a copy of the plain port."""
 
 import re
 import shlex
@@ -7,7 +7,9 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.core.program import pasted
+from hammer2_cluster.core.program import pasted, python
+from hammer2_oracle.terminal.words import escaped
+from hammer2_proofs.support.paths import EXAMPLES, PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
 
 FILES: Final = {
@@ -46,8 +48,8 @@ _KERNEL_INCLUDE: Final = re.compile(rb'^(?=[ \t]*#[ \t]*include[ \t]*(?:<sys/|"h
 
 
 @click.command("harness")
-@click.argument("language", type=click.Choice(list(FILES)))
-@click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True), default=".")
+@click.argument("language", type=click.Choice([*FILES, "plain"]))
+@click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=".")
 @click.option(
     "--source",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
@@ -63,19 +65,18 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
     For the 2015 code, c-operations drives a port's own operations, all or some, and comes with sample types and an
     example. c is for resolve alone, c-example is the tutorial's port of it, and c-cluster adds whole clusters. perl and
     python support resolve and clusters.
+    plain is an editable copy of the plain port, with its glue and its callers. DIRECTORY is created if it is missing.
     """
     if source and language != "c-operations":
         raise click.UsageError(f"--source does not apply to {language}; leave it out")
+    if language == "plain":
+        return _copy_the_plain_port(directory)
     names = (FILES[language], *COMPANIONS.get(language, ()))
     files = {directory / name: (DIRECTORY / name).read_bytes() for name in names}
     if source:
         files[directory / SOURCE_MAIN] = (DIRECTORY / SOURCE_MAIN).read_bytes()
         files[directory / SOURCE_COPY] = _for_userland(source)
-    for file, content in files.items():
-        if file.exists() and not _has_lines_of(file, content):
-            raise click.ClickException(f"{file} exists with different content; rename it, or use another directory")
-    for file, content in files.items():
-        file.write_bytes(content)
+    _write(files)
     first, *others = files
     click.echo(f"wrote {first}; its opening comment explains how to use it")
     if others:
@@ -84,6 +85,28 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
         build = shlex.join(["cc", "-o", "port", str(directory / SOURCE_MAIN)])
         click.echo(f"Test {source} with: {build} && {pasted('conform', '--', './port')}")
     return ExitStatus.AGREE
+
+
+def _copy_the_plain_port(folder: Path) -> ExitStatus:
+    homes = {PLAIN_PORT: folder / PLAIN_PORT.name, EXAMPLES / "repaired": folder}
+    sources = [file for home in homes for pattern in ("*.py", "README.md") for file in sorted(home.glob(pattern))]
+    _write({homes[file.parent] / file.name: file.read_bytes() for file in sources})
+    click.echo(f"wrote {escaped(str(homes[PLAIN_PORT]))}, and its glue and callers beside it")
+    start = folder.absolute() if str(folder).startswith("-") else folder
+    click.echo(f"Prove it with: {pasted('prove', '--source', str(start))}")
+    click.echo(f"Test it with: {pasted('test', str(start))}")
+    click.echo(f"Compare it with: {pasted('conform', '--', python(), str(start / 'port.py'))}")
+    return ExitStatus.AGREE
+
+
+def _write(files: dict[Path, bytes]) -> None:
+    """Write all files, or none if one of them has been edited."""
+    for file, content in files.items():
+        if file.exists() and not _has_lines_of(file, content):
+            raise click.ClickException(f"{file} exists with different content; rename it, or use another directory")
+    for file, content in files.items():
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(content)
 
 
 def _has_lines_of(file: Path, content: bytes) -> bool:

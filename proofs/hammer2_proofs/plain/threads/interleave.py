@@ -11,15 +11,15 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from itertools import combinations, permutations, product
+from types import ModuleType
 from typing import NamedTuple
-
-from filesystem import Refused
 
 from hammer2_plain.marks import SOFT
 from hammer2_plain.structures import nodes_with
 from hammer2_proofs.plain.threads.schedules import Choices, Schedule, all_schedules
-from hammer2_proofs.plain.threads.serial_model import MOST_CHANGES, Element, Serial
+from hammer2_proofs.plain.threads.serial_model import MOST_CHANGES, Element, Refused, Serial
 from hammer2_proofs.plain.threads.tree import NO_ROOM, Block, Node, Tree, block, entries_of
+from hammer2_proofs.support.cpu_timer import restart_cpu_limit
 from hammer2_spec.vocabulary import Lookup, PfsType
 
 REFUSED = "refused"
@@ -91,10 +91,13 @@ class Scenario:
     preemptions: int = 2
     faults: int = 0
     earlier: tuple[str, ...] = ()
+    variant: str = ""
+    """One of unguarded.py, whose callers then take the place of the user's."""
 
     def __str__(self) -> str:
         earlier = f",after={'+'.join(self.earlier)}" if self.earlier else ""
-        return f"{'+'.join(self.calls)},{self.layout},preemptions={self.preemptions},faults={self.faults}{earlier}"
+        bounds = f"preemptions={self.preemptions},faults={self.faults}"
+        return f"{'+'.join(self.calls)},{self.layout},{bounds}{earlier},{self.variant}".removesuffix(",")
 
     def threads(self) -> dict[str, Call]:
         """Return the call of each thread."""
@@ -121,12 +124,14 @@ class Failure(Exception):
         self.choices = schedule.choices
 
 
-def perform(function: Callable[..., object], call: Call, kept: Mapping[str, object]) -> object:
+def perform(
+    function: Callable[..., object], call: Call, kept: Mapping[str, object], refusal: type[Exception]
+) -> object:
     """Return the result of a call. Only the first two bytes of any data count."""
     arguments = [kept.get(argument, argument) if isinstance(argument, str) else argument for argument in call.arguments]
     try:
         result = function(*arguments)
-    except Refused:
+    except refusal:
         return REFUSED
     return bytes(result[:2]) if isinstance(result, bytes | bytearray) else result
 
@@ -137,7 +142,7 @@ def serial_outcome(earlier: tuple[str, ...], order: dict[str, Call], stopped_aft
 
     def take(call: Call, changes: int) -> object:
         model.changes_until_a_fault = changes
-        return perform(getattr(model, call.function), call, model.kept)
+        return perform(getattr(model, call.function), call, model.kept, Refused)
 
     for name in earlier:
         take(EVERY_CALL[name], MOST_CHANGES)
@@ -209,7 +214,7 @@ def wrong_outcome(scenario: Scenario, tree: Tree, results: dict[str, object]) ->
     return "no serial order with these results leaves this content"
 
 
-def run(scenario: Scenario, callers: object, tree: Tree) -> None:
+def run(scenario: Scenario, callers: ModuleType, tree: Tree) -> None:
     """Run a scenario under the tree's schedule, and raise a Failure if a check fails."""
     schedule = tree.schedule
 
@@ -218,7 +223,7 @@ def run(scenario: Scenario, callers: object, tree: Tree) -> None:
         for thread, call in threads.items():
             is_event = call.function == "disconnect"
             function = tree.disconnect if is_event else partial(getattr(callers, call.function), tree)
-            functions[thread] = partial(perform, function, call, tree.kept)
+            functions[thread] = partial(perform, function, call, tree.kept, callers.Refused)
         results = schedule.run(functions, preemptions, faults)
         reason = schedule.failure or leak(tree)
         if reason is not None:
@@ -232,11 +237,12 @@ def run(scenario: Scenario, callers: object, tree: Tree) -> None:
         raise Failure(reason, schedule)
 
 
-def search(scenario: Scenario, callers: object, layer: type[Tree] = Tree, only: Choices | None = None) -> int:
+def search(scenario: Scenario, callers: ModuleType, layer: type[Tree] = Tree, only: Choices | None = None) -> int:
     """Run all schedules of a scenario, or only one, and return their number. The first Failure ends the search."""
     schedules: Iterable[Schedule] = all_schedules() if only is None else [Schedule(only)]
     count = 0
     for schedule in schedules:
+        restart_cpu_limit()
         run(scenario, callers, layer(LAYOUTS[scenario.layout], schedule))
         count += 1
     return count

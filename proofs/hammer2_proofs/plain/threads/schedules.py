@@ -5,19 +5,26 @@ so a schedule is known by the few steps at which it takes another option.
 """
 
 import ctypes
+import inspect
 import sys
-import time
+import threading
 import traceback
 from collections import deque
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from threading import Lock, Thread
+from types import FrameType
 from typing import NoReturn
 
 MAX_STEPS = 2000
-MAX_CPU_SECONDS = 3
-"""The limits of one run. A run needs some hundred steps and some milliseconds, unless it has an endless loop."""
-SEARCH_FILES = ("threading.py", "interleave.py", "schedules.py", "chain_locks.py", "tree.py")
+MAX_LOOKS = 40
+LOOK_SECONDS = 0.1
+"""The limits of one run, which needs some hundred steps and some milliseconds unless a call loops or blocks.
+
+A blocked call uses no CPU time, and a clock runs on while the process waits for a core. So the main thread counts how
+often it has looked for the end of the run: whatever delays the run delays those looks too.
+"""
+ENDLESS = "a call does not end"
 
 Choices = dict[int, int]
 """The option at each step that does not take option 0."""
@@ -27,13 +34,13 @@ class Stopped(BaseException):
     """Ends a thread after a failure."""
 
 
-def position() -> str:
-    """Return the line from which the running thread has called the chain layer, and the line of its call's function."""
+def position(innermost: FrameType | None = None) -> str:
+    """Return the line from which a thread has called the chain layer, and the line of its call's function."""
     lines = []
-    for frame, line in traceback.walk_stack(None):
-        file = Path(frame.f_code.co_filename).name
-        if file not in SEARCH_FILES:
-            lines.append(f"{file}:{line}")
+    for frame, line in traceback.walk_stack(innermost or inspect.currentframe()):
+        file = Path(frame.f_code.co_filename)
+        if file.parent != Path(__file__).parent and file != Path(threading.__file__):
+            lines.append(f"{file.name}:{line}")
     if len(lines) < 2:
         return lines[0] if lines else "the start"
     return f"{lines[0]} (from {lines[-1]})"
@@ -74,7 +81,7 @@ class Schedule:
         if self.failure is not None:
             raise Stopped
         if len(self.options) == MAX_STEPS:
-            self.fail("a call does not end")
+            self.fail(ENDLESS)
         option = self.choices.get(len(self.options), 0)
         if option >= options:
             self.fail("the schedule does not fit this code; search again without --schedule")
@@ -146,20 +153,23 @@ class Schedule:
 
         self._end = Lock()
         self._end.acquire()
-        deadline = time.process_time() + MAX_CPU_SECONDS
         self._hand_over(self._choose_a_thread())
-        while not self._end.acquire(timeout=0.5):
-            if time.process_time() > deadline:  # a loop that takes no step can only be interrupted from outside
-                self.failure = "a call does not end"
-                running = ctypes.c_ulong(threads[self.current].ident or 0)
-                ctypes.pythonapi.PyThreadState_SetAsyncExc(running, ctypes.py_object(Stopped))
+        if not any(self._end.acquire(timeout=LOOK_SECONDS) for _ in range(MAX_LOOKS)):
+            self._interrupt(threads[self.current].ident or 0)
 
         for name, thread in threads.items():
             if name in self._waiting:  # only after a failure
                 self.current = name
                 self._batons[name].release()
-            thread.join()
+            thread.join(None if self.failure is None else 10 * LOOK_SECONDS)  # it may be blocked, or catch Stopped
         return results
+
+    def _interrupt(self, running: int) -> None:
+        if self.failure is None:
+            self.failure = ENDLESS
+            place = position(sys._current_frames().get(running))  # noqa: SLF001 - it is documented
+            self.log.append(f"{self.current} loops, or waits for something other than a chain, at {place}")
+        ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(running), ctypes.py_object(Stopped))
 
     def _main(self, name: str, function: Callable[[], object], results: dict[str, object]) -> None:
         try:
@@ -172,7 +182,7 @@ class Schedule:
                 return
         except Stopped:
             pass
-        except Exception as exception:  # noqa: BLE001 - the search reports it
+        except BaseException as exception:  # noqa: BLE001 - the search reports it, also SystemExit
             if self.failure is None:
                 self.failure = f"{name} raises an exception"
                 self.exception = exception

@@ -2,12 +2,14 @@
 
 from dataclasses import dataclass, field
 
-from filesystem import Refused
-
 from hammer2_proofs.plain.threads.tree import DIRECTORIES, NO_ROOM
 
 MOST_CHANGES = 8
 """No call makes more changes. A change edits one byte, or inserts or removes one entry."""
+
+
+class Refused(Exception):
+    """The model's counterpart of the callers' exception."""
 
 
 @dataclass
