@@ -30,7 +30,7 @@ from hammer2_proofs.support.options import usable_cores
 from tests.support.clock_kit import CLOCK
 from tests.support.sharing import made_once
 
-pytest_plugins = ["tests.support.optional_packages"]
+pytest_plugins = ["tests.support.optional_packages", "tests.support.small_install"]
 
 
 class Examples(DirectoryBasedExampleDatabase):

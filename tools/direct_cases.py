@@ -26,23 +26,14 @@ from hammer2_oracle.conform.operation.checker import judge_performance
 from hammer2_oracle.conform.operation.directed import CHOSEN, candidate, chosen_numbers, rare_setting
 from hammer2_proofs.engines.mutation.injection import compiled, read_bugs, running
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
-from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_spec.original.semantics import REPAIRED
 
 ROOT: Final = Path(__file__).parent.parent
 LISTS: Final = [ROOT / "tests/oracle/conform/operation" / name for name in ("clause_bugs.toml", "rewrites.toml")]
-MODULES: Final = (
-    "accessors",
-    "ascent",
-    "loading",
-    "locking",
-    "lookups",
-    "marks",
-    "snapshots",
-    "topology",
-    "vote",
-    "writes",
-)
+MODULES: Final = [
+    f"hammer2_plain.{name}"
+    for name in "accessors ascent loading locking lookups marks snapshots topology vote writes".split()  # noqa: SIM905
+]
 OF_RESOLVE: Final = ("access_of", "outranks", "best_focus", "synced_flags", "decide", "is_quorum", "with_the_quorum")
 """Every operation votes, so the mutants of these functions are tried on resolve alone."""
 CANDIDATES: Final = 4_000
@@ -66,8 +57,8 @@ class Candidate(NamedTuple):
 @cache
 def port() -> Any:  # noqa: ANN401 - it stands for an Examination
     """Return the plain port, without a pipe."""
-    sys.path[:0] = [str(ROOT), str(PLAIN_PORT)]
-    return import_module("tests.support.port_kit").InProcess(import_module("port"))
+    sys.path.insert(0, str(ROOT))
+    return import_module("tests.support.port_kit").InProcess(import_module("examples.repaired.port"))
 
 
 def lines_of(case: ModelledCase) -> frozenset[Line]:

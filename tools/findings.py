@@ -40,7 +40,7 @@ Upstream has [its own list](../vote-findings.md).
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
 The [glossary](../../glossary.md) explains HAMMER2's terms.
-[A plain port](../../../examples/repaired/README.md) has the repairs of all F findings, each marked by its number.
+[A plain port](../../../impl/hammer2_plain/README.md) has the repairs of all F findings, each marked by its number.
 
 ## Evidence
 

@@ -11,8 +11,8 @@ import json
 import sys
 from pathlib import Path
 
+import hammer2_cluster
 import hammer2_oracle
-from hammer2_cluster import UnknownOutcomeError
 from hammer2_plain import accessors, failures, locking, lookups, writes
 from hammer2_plain.structures import Cluster
 from hammer2_proofs.plain.sequences.nodes import Disk, Fault, Nodes
@@ -190,7 +190,7 @@ class Design:
         """Flush."""
         self.is_locked = False
         if self.has_written and failures.flush(self.store.nodes, self.store.pfs):
-            raise UnknownOutcomeError("the flush has no quorum")
+            raise hammer2_cluster.UnknownOutcomeError("the flush has no quorum")
 
     def resync(self, node: int) -> None:
         """Resync a node, which the port allows only while nothing is locked."""

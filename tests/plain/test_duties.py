@@ -8,14 +8,14 @@ import pytest
 
 from examples.repaired import callers
 from examples.repaired.callers import EXCLUSIVE, Held, Refused, check, copy_of, find, take_guard
-from hammer2_plain import accessors, ascent, failures, locking, lookups, snapshots, topology, writes
+from hammer2_plain import accessors, failures, locking, lookups, topology, writes
 from hammer2_plain.structures import Blockref, Item
 from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_proofs.plain.threads.interleave import LAYOUTS, Failure, Scenario, run, search
 from hammer2_proofs.plain.threads.schedules import Schedule, all_schedules
 from hammer2_proofs.plain.threads.tree import JUNK, Tree
 from hammer2_proofs.plain.threads.unguarded import Unchecked, UncheckedLocks, Unguarded
-from hammer2_spec.vocabulary import CHAIN_DAMAGED, INODE_BYTES, KEY_MAX, BrefType, Error, Lookup, PfsType, Resolve
+from hammer2_spec.vocabulary import CHAIN_DAMAGED, INODE_BYTES, BrefType, Error, Lookup, PfsType, Resolve
 
 DEADLOCK = "deadlock"
 WRONG_RESULT = "no serial order has these results"

@@ -1,28 +1,40 @@
-"""The plain port in examples/repaired. CI also runs conform on it with the default bounds."""
+"""The glue and the adapter in examples/repaired."""
 
-import importlib
 import json
-import shutil
 import subprocess
 import sys
 from types import SimpleNamespace
 
 import pytest
+from click.testing import CliRunner
 
+from examples.repaired.adapter import Design
+from hammer2_oracle.cli import main
+from hammer2_plain import loading, structures
+from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injected
+from hammer2_proofs.original.interleavings import check_implementation
 from hammer2_spec.original.semantics import REPAIRED, parse
 from hammer2_spec.vocabulary import Error, PfsType
 from tests.support.paths import ROOT
 
 EXAMPLE = ROOT / "examples" / "repaired"
+FEW_CASES = ("--slots=1", "--examples=5")
+ALL_MASTERS = Edit("hammer2_plain.failures:mount", "not is_soft", "False")
+NAIVE_MAJORITY = Edit(ALL_MASTERS.place, "count_masters(pfs, is_soft)", "count_masters(pfs, is_soft) // 2 + 1")
+"""Together with the first edit, a mount takes the newest of any majority, and writes nothing."""
+
+
+def copy_with(folder, *edits):
+    assert CliRunner().invoke(main, ["harness", "plain", str(folder)]).exit_code == 0
+    (folder / "hammer2_plain" / edits[0].file.name).write_text(edited_text(*edits))
+    return folder
 
 
 @pytest.fixture
 def conform(small):
-    def run(folder, *options):
-        command = [sys.executable, "-m", "hammer2_oracle", "conform", "--json", "--slots=1", "--examples=5", *options]
-        done = subprocess.run(
-            [*command, "--", sys.executable, folder / "port.py"], capture_output=True, check=False, **small
-        )
+    def run(file, *options):
+        command = [sys.executable, "-m", "hammer2_oracle", "conform", "--json", *options]
+        done = subprocess.run([*command, "--", sys.executable, file], capture_output=True, check=False, **small)
         return done.returncode, json.loads(done.stdout)
 
     return run
@@ -30,16 +42,14 @@ def conform(small):
 
 @pytest.mark.long
 def test_all_operations_agree_on_the_small_install(conform):
-    status, report = conform(EXAMPLE, "--seed=1")
+    status, report = conform(EXAMPLE / "port.py", *FEW_CASES, "--seed=1")
     assert (status, parse(report["semantics"]), report["unchecked_operations"]) == (0, REPAIRED, [])
 
 
 @pytest.mark.slow
 def test_a_miscounted_majority_fails(conform, tmp_path):
-    wrong = shutil.copytree(EXAMPLE, tmp_path / "wrong")
-    vote = wrong / "vote.py"
-    vote.write_text(vote.read_text().replace("masters // 2 + 1", "(masters + 1) // 2"))
-    status, report = conform(wrong, "--programs=0")
+    wrong = copy_with(tmp_path / "wrong", Edit("hammer2_plain.vote", "masters // 2 + 1", "(masters + 1) // 2"))
+    status, report = conform(wrong / "port.py", *FEW_CASES, "--programs=0")
     assert status == 1
     assert report["differs"] > 0
 
@@ -48,14 +58,12 @@ def test_it_loads_no_code_of_the_reference_or_the_checkers():
     command = [sys.executable, "-c", "import port, sys; print(*sys.modules)"]
     loaded = subprocess.check_output(command, cwd=EXAMPLE, text=True).split()
     packages = {name.partition(".")[0] for name in loaded if name.startswith("hammer2_")}
-    assert packages == {"hammer2_spec", "hammer2_conform"}
+    assert packages == {"hammer2_spec", "hammer2_plain", "hammer2_conform"}
 
 
 @pytest.mark.parametrize("failing", [0, 1, 2, 3])
-def test_a_load_tries_each_master_until_a_read_succeeds(failing, monkeypatch):
+def test_a_load_tries_each_master_until_a_read_succeeds(failing):
     """No case of conform has a read that fails."""
-    monkeypatch.syspath_prepend(EXAMPLE)
-    loading, structures = importlib.import_module("loading"), importlib.import_module("structures")
     chains = [structures.Chain(structures.Blockref(), hmp=node) for node in range(3)]
     pfs = structures.Pfs([PfsType.MASTER] * 3, 3)
     cluster = structures.Cluster(pfs, nchains=3, array=[structures.Item(chain) for chain in chains])
@@ -69,3 +77,32 @@ def test_a_load_tries_each_master_until_a_read_succeeds(failing, monkeypatch):
     below = SimpleNamespace(adjreadcounter=lambda _: None, io_getblk=read)
     loading.load_async(below, cluster, lambda iocb: delivered.append((iocb.chain, iocb.error)), None)
     assert delivered == [(chains[failing], 0) if failing < 3 else (None, Error.IO)]
+
+
+@pytest.mark.slow
+def test_the_cluster_passes_the_strict_profile_on_the_small_install(conform):
+    assert conform(EXAMPLE / "adapter.py", "--profile=strict")[0] == 0
+
+
+@pytest.mark.slow
+def test_a_mount_that_needs_all_masters_is_not_available(conform, tmp_path):
+    status, report = conform(copy_with(tmp_path / "wrong", ALL_MASTERS) / "adapter.py", "--profile=strict")
+    assert status == 1
+    assert "availability failed" in json.dumps(report)
+
+
+@pytest.mark.slow
+def test_the_design_passes_a_few_runs():
+    assert check_implementation(Design, runs=3, seed=1).runs == 9
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("edits", "rule"),
+    [([ALL_MASTERS], "every_state_can_heal"), ([ALL_MASTERS, NAIVE_MAJORITY], "nodes_at_one_tid_agree")],
+    ids=["all masters", "naive majority"],
+)
+def test_the_design_fails_with_a_simpler_mount(edits, rule):
+    with injected(*edits), pytest.raises(AssertionError) as failure:
+        check_implementation(Design, seed=1)
+    assert failure.value.rule == rule

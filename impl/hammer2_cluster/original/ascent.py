@@ -1,7 +1,7 @@
 """The repair searches_from_above: a search that must leave its block table starts again at the directory.
 
 The chain layer would ascend on one node while the client holds blocks on the others, which can deadlock. This
-misses an ascent within one search, so several threads also need the duties in examples/repaired/README.md.
+misses an ascent within one search, so several threads also need the duties in docs/how-to/use-threads.md.
 """
 
 from hammer2_cluster.core.outcomes import deref

@@ -136,7 +136,9 @@ def _checks(request: Request) -> Iterator[list[Callable[[], str]]]:
         from hammer2_proofs.plain.sequences.program import Broken
 
         try:
-            yield machine_checks(request.seed, request.deep) if request.only == "machine" else search_checks(request.deep)
+            yield (
+                machine_checks(request.seed, request.deep) if request.only == "machine" else search_checks(request.deep)
+            )
         except Broken as broken:
             raise _failure(str(broken), request) from None
 

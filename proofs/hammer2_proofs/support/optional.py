@@ -16,7 +16,6 @@ FULL_INSTALL_ONLY: Final = {
     "numpy": "numpy",
     "pycparser": "pycparser",
     "pysat": "python-sat",
-    "pytest": "pytest",
     "rich": "rich",
     "xxhash": "xxhash",
     "z3": "z3-solver",

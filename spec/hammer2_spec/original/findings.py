@@ -24,7 +24,7 @@ class Finding(NamedTuple):
     """The findings whose repairs have brought in this defect. It is then no defect of the original."""
 
 
-_NEEDS_THE_DUTIES = "With several threads, callers must also keep the duties in examples/repaired/README.md."
+_NEEDS_THE_DUTIES = "With several threads, callers must also keep the duties in docs/how-to/use-threads.md."
 
 FINDINGS: dict[str, Finding] = {
     "F01": Finding(

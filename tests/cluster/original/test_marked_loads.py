@@ -1,6 +1,5 @@
 """A node that is marked during a load is not read after that, and its data is not delivered."""
 
-import importlib
 from itertools import permutations, product
 from types import SimpleNamespace
 
@@ -9,13 +8,13 @@ import pytest
 from hammer2_cluster.original import data
 from hammer2_cluster.original.call_log import CallLog
 from hammer2_cluster.runners.simulated import Simulation
+from hammer2_plain import loading, structures
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_proofs.original.operations.search import Script
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import Error, PfsType
-from tests.support.paths import ROOT
 
 NODES = range(3)
 MASTERS = [NodeSpec()] * 3
@@ -52,7 +51,6 @@ class Load:
 class InThePort(Load):
     def __init__(self, failing):
         super().__init__(failing)
-        loading, structures = importlib.import_module("loading"), importlib.import_module("structures")
         self.pfs = structures.Pfs([PfsType.MASTER] * 3, 3)
         items = [structures.Item(structures.Chain(structures.Blockref(), hmp=node)) for node in NODES]
         below = SimpleNamespace(adjreadcounter=lambda _: None, io_getblk=lambda _, iocb: self.start_read(iocb))
@@ -122,8 +120,7 @@ def check_the_asynchronous_runner(specs):
         check_every_mark(lambda failing, order=order: AtOnce(failing, specs, order))
 
 
-def test_the_port(monkeypatch):
-    monkeypatch.syspath_prepend(ROOT / "examples" / "repaired")
+def test_the_port():
     check_every_mark(InThePort)
 
 

@@ -10,7 +10,7 @@ These rules judge one call of one client, and do not exclude a deadlock between 
 - They excuse a held member that is below another held lock of its node.
 - ``inode_create`` counts as waiting only for the block that gets the new inode.
 
-Callers with several threads need the duties in examples/repaired/README.md, and the order in its lock_order.py.
+Callers with several threads need the duties and the order of locks in docs/how-to/use-threads.md.
 """
 
 from collections import Counter

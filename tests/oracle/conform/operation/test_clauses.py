@@ -1,6 +1,5 @@
 """Each clause decides a directed case, and its report says what to change."""
 
-import importlib
 import re
 from functools import cache
 from inspect import signature
@@ -9,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from examples.repaired import port as glue
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS, clauses
 from hammer2_oracle.conform.operation.by_contracts.checker import is_specified, judge_by_contracts, smallest
@@ -35,9 +35,8 @@ ANCHORS = {heading.lower().replace(" ", "-") for heading in re.findall(r"^#+ (.*
 
 
 @pytest.fixture
-def port(monkeypatch):
-    monkeypatch.syspath_prepend(ROOT / "examples" / "repaired")
-    return InProcess(importlib.import_module("port"))
+def port():
+    return InProcess(glue)
 
 
 @cache
@@ -127,6 +126,6 @@ def test_a_shrunk_case_has_the_answer_of_the_reference_to_its_own_faults(port):
 # Before modsync and rename, another write has already marked the node with the other tid.
 @pytest.mark.parametrize("operation", [name for name in VOTING if name not in ("modsync", "rename")])
 def test_a_vote_on_32_bits_of_the_tids_fails_a_directed_case(operation, port):
-    with injected(Edit("vote:trusted", "tid_at(cluster, slot)", "tid_at(cluster, slot) % 2**32")):
+    with injected(Edit("hammer2_plain.vote:trusted", "tid_at(cluster, slot)", "tid_at(cluster, slot) % 2**32")):
         results = {judge_by_contracts(case, port, REPAIRED).standing for case in directed(operation)}
     assert results > {CaseResult.AGREES}

@@ -1,6 +1,5 @@
 """The contracts accept harmless rewrites of the plain port, and name the rule that a harmful one breaks."""
 
-import importlib
 import inspect
 from functools import cache
 from pathlib import Path
@@ -8,6 +7,7 @@ from pathlib import Path
 import coverage
 import pytest
 
+from examples.repaired import port as glue
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.answers import answers
 from hammer2_oracle.conform.operation.by_contracts.checker import is_specified, judge_by_contracts, smallest
@@ -16,15 +16,15 @@ from hammer2_oracle.conform.operation.directed import directed_cases
 from hammer2_oracle.conform.operation.generation import cases_with_faults, fault_free_cases
 from hammer2_oracle.conform.run import Plan
 from hammer2_oracle.operations.record import OPERATIONS
+from hammer2_plain import vote
 from hammer2_proofs.engines.mutation.injection import read_bugs
+from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
-from tests.support.paths import ROOT
 from tests.support.port_kit import InProcess
 
 pytestmark = pytest.mark.slow
 
-PLAIN = ROOT / "examples" / "repaired"
 REWRITES = read_bugs(Path(__file__).with_name("rewrites.toml"))
 HARMFUL = [name for name, rewrite in REWRITES.items() if rewrite.shows]
 HARMLESS = [name for name in REWRITES if name not in HARMFUL]
@@ -32,9 +32,8 @@ DEFAULT = Plan()
 
 
 @pytest.fixture
-def port(monkeypatch):
-    monkeypatch.syspath_prepend(PLAIN)
-    return InProcess(importlib.import_module("port"))
+def port():
+    return InProcess(glue)
 
 
 @cache
@@ -98,11 +97,11 @@ def untaken_branches(port, cases):
 
     The rows of the table in ``access_of`` are data. They are written as cases only because z3 takes no dictionary.
     """
-    files = [PLAIN / f"{module}.py" for module in MODULES]
+    files = [PLAIN_PORT / f"{module}.py" for module in MODULES]
     measurement = coverage.Coverage(data_file=None, config_file=False, branch=True, include=[*map(str, files)])
     with measurement.collect():
         assert not any(failures(judge_performance, port, cases))
-    table, first_row = inspect.getsourcelines(importlib.import_module("vote").access_of)
+    table, first_row = inspect.getsourcelines(vote.access_of)
     rows = {("vote", line) for line in range(first_row, first_row + len(table))}
     return {
         (file.stem, line, file.read_text().splitlines()[line - 1].strip())

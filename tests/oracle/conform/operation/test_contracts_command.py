@@ -1,7 +1,6 @@
 """conform --properties-only on operations, the explanations of the exact mode, and the optional notices."""
 
 import json
-import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -13,7 +12,7 @@ from junitparser import JUnitXml
 from hammer2_oracle.cli import main
 from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but, describe, parse
 from tests.support.c_kit import edited
-from tests.support.paths import PORTS, ROOT
+from tests.support.paths import PORTS
 from tests.support.toolchain_kit import needs
 
 pytestmark = pytest.mark.slow
@@ -134,9 +133,9 @@ def test_inference_blames_no_repair_that_the_port_has():
 
 @pytest.mark.long
 def test_inference_does_not_blame_the_repair_whose_needless_calls_are_left_out():
-    shutil.copytree(ROOT / "examples" / "repaired", "mine")
+    run("harness", "plain", "mine")
     for file, old, new in (
-        ("locking", "range(cluster.refs - 1)", "range(0 if chain is previous else cluster.refs - 1)"),
+        ("hammer2_plain/locking", "range(cluster.refs - 1)", "range(0 if chain is previous else cluster.refs - 1)"),
         ("port", "resolve, perform=perform", "perform=perform, operations=['lookup']"),
     ):
         path = Path("mine", f"{file}.py")

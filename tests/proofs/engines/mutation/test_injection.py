@@ -82,8 +82,7 @@ def test_the_lists_are_found():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("file", LISTS, ids=lambda file: file.name)
-def test_every_listed_bug_applies(file, subtests, monkeypatch):
-    monkeypatch.syspath_prepend(ROOT / "examples" / "repaired")  # the rewrites of the plain port name its modules
+def test_every_listed_bug_applies(file, subtests):
     for name, bug in read_bugs(file).items():
         with subtests.test(name):
             if all(edit.function for edit in bug.edits):

@@ -7,10 +7,10 @@ import sys
 from functools import partial
 
 import pytest
+from examples.register.register import Register, Unavailable, Version
 from hypothesis import HealthCheck, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from examples.register.register import Register, Unavailable, Version
 from hammer2_cluster import UnknownOutcomeError
 from hammer2_proofs.original.interleavings import ImplementationMachine, Refused, check_implementation
 from tests.support.marks import first_in_ci
@@ -216,7 +216,8 @@ def test_wrong_use_is_an_error_and_not_a_finding(factory, options):
 
 @pytest.mark.long
 def test_the_example_passes_and_says_what_was_not_tried():
-    output = subprocess.check_output([sys.executable, "-m", "pytest", "examples/register"], cwd=ROOT, text=True)
+    command = [sys.executable, "-m", "pytest", "-rP", "examples/repaired/adapter.py"]
+    output = subprocess.check_output(command, cwd=ROOT, text=True)
     assert re.search("not tried: partitions, crashes inside a call, lost messages.*conform", output)
 
 
