@@ -30,10 +30,8 @@ from hammer2_spec.original.semantics import REPAIRED
 
 ROOT: Final = Path(__file__).parent.parent
 LISTS: Final = [ROOT / "tests/oracle/conform/operation" / name for name in ("clause_bugs.toml", "rewrites.toml")]
-MODULES: Final = [
-    f"hammer2_plain.{name}"
-    for name in "accessors ascent loading locking lookups marks snapshots topology vote writes".split()  # noqa: SIM905
-]
+NAMES = ("accessors", "ascent", "loading", "locking", "lookups", "marks", "snapshots", "topology", "vote", "writes")
+MODULES: Final = [f"hammer2_plain.{name}" for name in NAMES]
 OF_RESOLVE: Final = ("access_of", "outranks", "best_focus", "synced_flags", "decide", "is_quorum", "with_the_quorum")
 """Every operation votes, so the mutants of these functions are tried on resolve alone."""
 CANDIDATES: Final = 4_000

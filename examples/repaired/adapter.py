@@ -10,11 +10,12 @@ resyncs when it is asked to resync. All names share one block of 1,024 bytes.
 import json
 import sys
 from pathlib import Path
+from typing import cast
 
 import hammer2_cluster
 import hammer2_oracle
 from hammer2_plain import accessors, failures, locking, lookups, writes
-from hammer2_plain.structures import Cluster
+from hammer2_plain.structures import Below, Cluster
 from hammer2_proofs.plain.sequences.nodes import Disk, Fault, Nodes
 from hammer2_spec.vocabulary import INODE_BYTES, ChainFlag, PfsType
 
@@ -70,19 +71,20 @@ class Store:
 
     def __init__(self, roles: list[str], nmasters: int) -> None:
         self.nodes = StoppingNodes([PfsType[role.upper()] for role in roles])
+        self.below = cast("Below", self.nodes)  # it has only the calls that a lookup and a write need
         self.pfs = self.nodes.pfs
         self.pfs.nmasters = nmasters
 
     def _lock(self) -> Cluster:
-        root = lookups.lookup_init(self.nodes, self.nodes.root, flags=0)
+        root = lookups.lookup_init(self.below, self.nodes.root, flags=0)
         if root is None:
             raise Refused
-        file, _ = lookups.lookup(self.nodes, root, key_next=0, key_beg=0, key_end=0, flags=0)
-        lookups.lookup_done(self.nodes, root)
+        file, _ = lookups.lookup(self.below, root, key_next=0, key_beg=0, key_end=0, flags=0)
+        lookups.lookup_done(self.below, root)
         if file is None:
             raise Refused
         if file.error:
-            locking.unlock(self.nodes, file)
+            locking.unlock(self.below, file)
             raise Refused
         return file
 
@@ -90,17 +92,17 @@ class Store:
         """Return the data of the file."""
         file = self._lock()
         data = data_of(bytes(accessors.rdata(file) or b""))
-        locking.unlock(self.nodes, file)
+        locking.unlock(self.below, file)
         return data
 
     def write(self, data: bytes) -> None:
         """Replace the data of the file, without a flush."""
         file = self._lock()
-        error = writes.modify(self.nodes, file, flags=0)
+        error = writes.modify(self.below, file, flags=0)
         if not error and (block := accessors.wdata(file)) is not None:
             block[:] = block_of(data)
-            error = writes.modsync(self.nodes, file)
-        locking.unlock(self.nodes, file)
+            error = writes.modsync(self.below, file)
+        locking.unlock(self.below, file)
         if error:
             raise RuntimeError("a write has failed, although its lock had a quorum and no node has stopped since")
 
@@ -217,4 +219,4 @@ def test_the_port_keeps_the_invariants() -> None:
 
 
 if __name__ == "__main__":
-    serve("the plain port", "1", "repaired", begin=Store)
+    serve("the plain port", "1", "repaired", begin=Store)  # type: ignore[arg-type]  # it has no optional capability

@@ -87,8 +87,7 @@ def test_the_cluster_passes_the_strict_profile_on_the_small_install(conform):
 @pytest.mark.slow
 def test_a_mount_that_needs_all_masters_is_not_available(conform, tmp_path):
     status, report = conform(copy_with(tmp_path / "wrong", ALL_MASTERS) / "adapter.py", "--profile=strict")
-    assert status == 1
-    assert "availability failed" in json.dumps(report)
+    assert (status, report["cluster"]["safety"], report["cluster"]["availability"]) == (1, "passed", "failed")
 
 
 @pytest.mark.slow
