@@ -77,11 +77,15 @@ def test_a_copy_passes_and_nothing_is_left_behind(copy, tmp_path):
     assert files_below(tmp_path) == before
 
 
-def test_the_machine_fails_without_the_marks_and_leaves_nothing_behind(copy, tmp_path):
+def test_the_machine_fails_if_a_failed_flush_marks_nobody_and_leaves_nothing_behind(copy, tmp_path):
     replace_once(copy / "hammer2_plain/failures.py", "        if error:\n            pfs.behind.add(slot)\n", "")
     before = files_below(tmp_path)
     failed = run(copy, "--seed=7", PYTHONDONTWRITEBYTECODE="")
     assert "Threads" not in failed.stdout
+    program = "\n".join(line for line in failed.stdout.splitlines() if line.startswith(("from ", "run")))
+    assert "PYTHONPATH=copy" in failed.stdout
+    for path, status in (("copy", 1), ("", 0)):
+        assert subprocess.call([sys.executable, "-Bc", program], env=os.environ | {"PYTHONPATH": path}) == status
     assert replay(failed).stdout == failed.stdout
     assert files_below(tmp_path) == before
 

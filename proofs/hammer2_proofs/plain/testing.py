@@ -19,7 +19,7 @@ from unittest.mock import patch
 
 import click
 
-from hammer2_cluster.core.program import from_here, pasted
+from hammer2_cluster.core.program import from_here, pasted, quoted
 from hammer2_proofs.plain.copies import Unfit, importing, package_in
 from hammer2_proofs.support.broken_rule import BROKEN_RULE, first_frames, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit
@@ -140,7 +140,9 @@ def _checks(request: Request) -> Iterator[list[Callable[[], str]]]:
                 machine_checks(request.seed, request.deep) if request.only == "machine" else search_checks(request.deep)
             )
         except Broken as broken:
-            raise _failure(str(broken), request) from None
+            home = quoted(from_here(str(package_in(request.folder).parent)))
+            advice = f"The program imports this copy if you run it with PYTHONPATH={home}"
+            raise _failure(f"{broken}\n{advice}", request) from None
 
 
 @contextmanager

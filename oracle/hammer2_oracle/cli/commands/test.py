@@ -8,7 +8,6 @@ from typing import Any
 import click
 
 from hammer2_oracle.terminal.words import escaped
-from hammer2_proofs.plain.testing import PARTS, Request, pieces_of
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
@@ -24,7 +23,7 @@ def _choices(_context: click.Context, _parameter: click.Parameter, text: str | N
 
 @click.command("test")
 @click.argument("folder", type=click.Path(exists=True, file_okay=False, path_type=Path))
-@click.option("--only", type=click.Choice(PARTS), help="Run only this part.")
+@click.option("--only", type=click.Choice(["machine", "search", "threads"]), help="Run only this part.")
 @click.option("--deep", is_flag=True, help="Add the long searches.")
 @seed_option()
 @click.option(
@@ -40,6 +39,8 @@ def test(**options: Any) -> ExitStatus:  # noqa: ANN401 - the fields of a Reques
     This runs the state machine, the search of every order of its steps, and the search of threads, and stops at the
     first failure. It imports and runs the folder's modules, so give it only code that you trust.
     """
+    from hammer2_proofs.plain.testing import PARTS, Request, pieces_of
+
     request = Request(**options)
     if request.schedule is not None and request.scenario is None:
         raise click.UsageError("--schedule needs --scenario")
