@@ -7,7 +7,6 @@ import sys
 from functools import partial
 
 import pytest
-from examples.register.register import Register, Unavailable, Version
 from hypothesis import HealthCheck, settings
 from hypothesis.stateful import run_state_machine_as_test
 
@@ -15,6 +14,7 @@ from hammer2_cluster import UnknownOutcomeError
 from hammer2_proofs.original.interleavings import ImplementationMachine, Refused, check_implementation
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
+from tests.support.register import Register, Unavailable, Version
 from tests.support.toolchain_kit import needs
 
 
