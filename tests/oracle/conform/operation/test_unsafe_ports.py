@@ -88,7 +88,7 @@ BUGS = {
     ],
     "snapshot": [
         Edit("hammer2_plain.snapshots:snapshot", *FALLBACK),
-        Edit("snapshots:destroy", *NO_FLAG),
+        Edit("hammer2_plain.snapshots:destroy", *NO_FLAG),
         IGNORED_FLAG,
     ],
     "from_chain": [IGNORED_FLAG],
