@@ -1,6 +1,4 @@
-"""A small replicated register with one lock. It knows nothing of hammer2-cluster; test_register.py tests it."""
-
-# ruff: noqa: INP001 - an example for others to copy
+"""A small replicated register with one lock, from which the tests derive right and wrong designs."""
 
 from typing import NamedTuple
 
