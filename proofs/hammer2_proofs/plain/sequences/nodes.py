@@ -69,8 +69,8 @@ class Nodes:
         self.files = [self._new_file(slot) for slot in self.slots]
 
         # The rest is a record for the theorem. The port never sees it.
-        self.faults: dict[Fault, set[int]] = {}
-        """The nodes that have had each fault in this step."""
+        self.faults: list[set[Fault]] = [set() for _ in roles]
+        """The faults that each node has had in this step."""
         self.remounted: set[int] = set()
         """The nodes that have been remounted in this step."""
 
@@ -83,20 +83,17 @@ class Nodes:
     def fails(self, slot: int, fault: Fault) -> bool:
         """Return whether a node has this fault now, and record it."""
         if self.happens(fault, slot):
-            self._record(fault, slot)
+            self.faults[slot].add(fault)
             return True
         return False
 
-    def _record(self, fault: Fault, slot: int) -> None:
-        self.faults[fault] = self.having(fault) | {slot}
-
     def having(self, *faults: Fault) -> set[int]:
         """Return the nodes that have had one of these faults in this step."""
-        return {slot for fault in faults for slot in self.faults.get(fault, ())}
+        return {slot for slot in self.slots if not self.faults[slot].isdisjoint(faults)}
 
     def begin_step(self) -> None:
         """Clear the record."""
-        self.faults, self.remounted = {}, set()
+        self.faults, self.remounted = [set() for _ in self.slots], set()
 
     def wait(self) -> set[int]:
         """Let any nodes disconnect, and return them."""
@@ -107,7 +104,7 @@ class Nodes:
 
     def disconnect(self, slot: int) -> None:
         """Let a node forget what it has not flushed, and tell the port."""
-        self._record(Fault.DISCONNECT, slot)
+        self.faults[slot].add(Fault.DISCONNECT)
         self.buffers[slot] = self.disks[slot].content
         failures.disconnect(self.pfs, slot)
 
