@@ -1,1 +1,1 @@
-"""The z3 proof of the plain port. Read ``proof`` and then ``reference``; the other modules can wait."""
+"""The checks of the plain port. ``run`` has the proof, whose theorems are in ``votes``."""

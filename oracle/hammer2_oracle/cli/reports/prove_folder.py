@@ -14,8 +14,9 @@ from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Status
-from hammer2_proofs.plain.prover import Kind
-from hammer2_proofs.plain.run import FEW_SLOTS, QUERY_SECONDS, Answer, Proof
+from hammer2_proofs.plain.goal import Answer, Kind
+from hammer2_proofs.plain.run import FEW_SLOTS, QUERY_SECONDS, Proof
+from hammer2_proofs.plain.votes.arguments import ANCESTORS
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.semantics import REPAIRED, listed
@@ -58,12 +59,12 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
     screen = Screen()
     if verbose:
         for answer in proof.answers:
-            name = f"{answer.result.name} ({answer.kind.value}, {counted(answer.slots, 'slot')})"
-            screen.line(f"{answer.result.status.value:9} {answer.result.seconds:5.1f} s  {name}")
+            name = f"{answer.function}: {answer.theorem} ({answer.kind.value}, {counted(answer.slots, 'slot')})"
+            screen.line(f"{answer.status.value:9} {answer.seconds:5.1f} s  {name}")
     if status:
         last = proof.answers[-1]
         screen.line(
-            f"{'refuted' if last.result.status is Status.REFUTED else 'undecided'}: {last.headline}", "bold red"
+            f"{'refuted' if last.status is Status.REFUTED else 'undecided'}: {last.headline}", "bold red"
         )
         for line in last.explanation:
             screen.line(line)
@@ -87,10 +88,11 @@ def _show_functions(screen: Screen, theorems: list[Answer]) -> None:
     contracts = Counter(answer.function for answer in theorems if answer.kind is not Kind.REFERENCE)
     for function in dict.fromkeys(answer.function for answer in theorems):
         kept = f"satisfies its {counted(contracts[function], 'contract')}, and " if function in contracts else ""
-        screen.line(f"proved    {function} {kept}behaves exactly like the reference")
-    screen.line("proved    no contract (icontract decorator) is weaker than its original in examples/repaired")
+        bound = f", below at most {ANCESTORS} other chains" if function == "owner_of" else ""
+        screen.line(f"proved    {function} {kept}behaves exactly like the reference{bound}")
+    screen.line("proved    no contract (icontract decorator) of these functions is weaker than the original's")
 
 
 def _as_json(answer: Answer) -> dict[str, Any]:
     names = {"function": answer.function, "theorem": answer.theorem, "place": answer.place, "kind": answer.kind.value}
-    return names | {"slots": answer.slots, "status": answer.result.status.value, "detail": answer.result.detail}
+    return names | {"slots": answer.slots, "status": answer.status.value, "detail": answer.detail}

@@ -1,20 +1,21 @@
 """Conditions, as shared and-gates. A condition is a number, and its negative is its negation."""
 
-from collections.abc import Callable, Container, Iterable, Iterator
+import time
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Final, TypeAlias
 
 import z3
 
-from hammer2_proofs.engines.smt.obligations import Z3Options, search
+from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, Z3Options, search
 
 Condition: TypeAlias = int
 TRUE: Final[Condition] = 1
 FALSE: Final[Condition] = -1
-_VEILED_TRUE: Final[Condition] = 2
+SIMPLIFYING_SECONDS: Final = 20
 
-_nodes: Final[list[frozenset[Condition] | z3.BoolRef]] = [frozenset(), frozenset(), z3.BoolVal(True)]
+_nodes: Final[list[frozenset[Condition] | z3.BoolRef]] = [frozenset(), frozenset()]
 _numbers: Final[dict[object, Condition]] = {frozenset(): TRUE}
 _terms: Final[dict[Condition, z3.BoolRef]] = {TRUE: z3.BoolVal(True)}
 
@@ -91,11 +92,6 @@ def given(known: Condition, condition: Condition) -> Condition:
     return both(*parts(condition) - parts(known))
 
 
-def veiled(condition: Condition) -> Condition:
-    """Return an equal condition that simplifies no other."""
-    return either(condition, -_VEILED_TRUE)
-
-
 def _missing(root: Condition, known: Container[Condition]) -> list[Condition]:
     """Return the nodes that a condition needs and that are not known, each after its inputs."""
     found, stack = set(), [abs(root)]
@@ -160,3 +156,19 @@ def solve(
     if isinstance(found, str):
         raise Undecided(found)
     return None if found is None else Model(found)
+
+
+def plainest(model: Model, conditions: Iterable[Condition], wishes: Sequence[Condition]) -> Model:
+    """Improve a model, so that it meets each wish which the earlier ones allow. Try all at once, and else each half."""
+    solver = z3.SimpleSolver()
+    solver.set(timeout=1000, ctrl_c=False, **dict(MOSTLY_BOOLEAN))
+    solver.add(*map(term, conditions))
+    waiting, deadline = [[*map(term, wishes)]], time.process_time() + SIMPLIFYING_SECONDS
+    while waiting and time.process_time() < deadline:
+        tried = waiting.pop()
+        if solver.check(*tried) == z3.sat:
+            model = Model(partial(solver.model().eval, model_completion=True))
+            solver.add(*tried)
+        elif half := len(tried) // 2:
+            waiting += [tried[half:], tried[:half]]
+    return model

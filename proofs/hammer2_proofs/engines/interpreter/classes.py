@@ -23,7 +23,7 @@ def _special_names(kind: type) -> set[str]:
     return {name for name in vars(kind) if name.startswith("__")}
 
 
-GENERATED: Final = ("__eq__", "__setattr__")
+GENERATED: Final = ("__eq__", "__hash__", "__setattr__")
 """A class may have these only from ``dataclass``."""
 
 
@@ -32,9 +32,13 @@ def is_generated(function: object) -> bool:
     return isinstance(function, FunctionType) and function.__code__.co_filename == "<string>"
 
 
-@lru_cache(maxsize=64)
 def is_plain(kind: type) -> bool:
     """Return whether a class is an enumeration, a named tuple or an ordinary class without special methods."""
+    return _is_plain(kind)
+
+
+@lru_cache(maxsize=64)
+def _is_plain(kind: type) -> bool:
     if type(kind) is EnumType:
         own = [vars(kind)[name] for name in _special_names(kind)]
         is_overridden = any(inspect.isfunction(each) and each.__module__ != "enum" for each in own)
@@ -47,7 +51,8 @@ def is_plain(kind: type) -> bool:
         return False
     return all(
         _special_names(base) <= _special_names(_Dataclass)
-        and all(is_generated(vars(base)[name]) for name in GENERATED if name in vars(base))
+        and all(is_generated(vars(base)[name]) for name in GENERATED if vars(base).get(name))
+        and vars(base).get("__eq__", True) is not None
         for base in kind.__mro__[:-1]
     )
 

@@ -230,8 +230,8 @@ class Comparisons(Runs):
     def require_key(self, value: Value, *, is_stored: bool) -> None:
         """Refuse what cannot be hashed. A stored key is no bool, because equal keys must be interchangeable."""
         for when, leaf in options(value):
-            if type(leaf) is tuple:
-                for item in leaf:
+            if type(leaf) is tuple or (is_object(leaf) and not has_identity(leaf) and is_plain(type(leaf))):
+                for item in leaf if isinstance(leaf, tuple) else vars(leaf).values():
                     self.under(when, partial(self.require_key, is_stored=is_stored), item)
             elif not isinstance(leaf, (Number, Word, CONSTANT)) or (is_stored and type(leaf) is bool):
                 self.refuse_if(when, f"{self.described(leaf)} in a set, or as a key")

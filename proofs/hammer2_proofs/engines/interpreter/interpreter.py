@@ -11,8 +11,8 @@ from typing import Any, Final
 import icontract
 
 from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition
-from hammer2_proofs.engines.interpreter.expressions import UNBOUND
+from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE
+from hammer2_proofs.engines.interpreter.expressions import UNBOUND, is_one_of
 from hammer2_proofs.engines.interpreter.runs import Frame, Refusal, Stop
 from hammer2_proofs.engines.interpreter.source import body_of
 from hammer2_proofs.engines.interpreter.statements import Statements
@@ -56,8 +56,8 @@ class Interpreter(Statements):
             names = self.bind(bare, arguments, keywords)
             if function in self.stubs:
                 return self.stubs[function](self, *names.values())
-            return self._run(function, names) if bare is function else self._run_with_contracts(function, names)
-        if isinstance(function, (type, BuiltinFunctionType)) and vars(builtins).get(function.__name__) is function:
+            return self.run(function, names) if bare is function else self._run_with_contracts(function, names)
+        if isinstance(function, (type, BuiltinFunctionType)) and is_one_of(function, *vars(builtins).values()):
             return self.builtin(function.__name__, [*arguments], self._with_a_key(keywords))
         if isinstance(function, type):
             return self.construct(function, arguments, keywords)
@@ -69,11 +69,8 @@ class Interpreter(Statements):
             return keywords
         return keywords | {"key": lambda item: self.each(lambda leaf: self.call(leaf, item), keywords["key"])}
 
-    def entered(self) -> Condition:
-        """Return the condition under which the present call is made."""
-        return self.path
-
-    def _run(self, function: FunctionType, names: dict[str, Value]) -> Value:
+    def run(self, function: FunctionType, names: dict[str, Value]) -> Value:
+        """Execute the body of a function."""
         code, caller = function.__code__, self.frame
         if len(self._active) >= limits.CALLS:
             self.refuse(f"calls that are nested more than {limits.CALLS} deep")
@@ -83,7 +80,7 @@ class Interpreter(Statements):
             self.failures.append(Refusal(self.path, refused.file, refused.line, refused.cause))
             raise Stop from None
         variables = dict.fromkeys(sorted(body.variables), UNBOUND) | names
-        frame = Frame(code.co_filename, code.co_firstlineno, function.__globals__, variables, self.entered())
+        frame = Frame(code.co_filename, code.co_firstlineno, function.__globals__, variables, self.path)
         self.frame = frame
         self._active.append(function)
         try:
@@ -105,16 +102,21 @@ class Interpreter(Statements):
         try:
             for group in checker.__preconditions__:
                 self._check(group, names, f"a precondition of {function.__name__}")
-            old = Old()
-            for snapshot in checker.__postcondition_snapshots__ if checker.__postconditions__ else ():
-                vars(old)[snapshot.name] = self.evaluate(snapshot.capture, names)
-            result = self._run(function, names)
+            old = self.snapshots(checker, names)
+            result = self.run(function, names)
             if checker not in self.proved_elsewhere:
-                names = names | {"result": result} | ({"OLD": old} if vars(old) else {})
+                names = names | old | {"result": result}
                 self._check(checker.__postconditions__, names, f"a postcondition of {function.__name__}")
         finally:
             self._active.pop()
         return result
+
+    def snapshots(self, checker: Any, names: Mapping[str, Value]) -> dict[str, Value]:
+        """Return ``OLD`` by its name, if a function has snapshots and postconditions."""
+        old = Old()
+        for snapshot in checker.__postcondition_snapshots__ if checker.__postconditions__ else ():
+            vars(old)[snapshot.name] = self.evaluate(snapshot.capture, names)
+        return {"OLD": old} if vars(old) else {}
 
     def _check(self, contracts: list[Any], names: dict[str, Value], what: str) -> None:
         for contract in contracts:

@@ -80,7 +80,7 @@ class Objects(Library, ABC):
         made = object.__new__(kind)
         for name, value in self.bind(kind, arguments, keywords).items():
             self._require_plain_field(made, name)
-            vars(made)[name] = value
+            made.__dict__[name] = value
         return self.new(made)
 
     def replaced(self, changes: dict[str, Value], original: Value) -> Value:

@@ -64,7 +64,7 @@ class Statements(Expressions):
                 value = self.value(expression)
                 for target in targets:
                     self.assign(target, value)
-            case ast.AnnAssign(target, _, ast.expr() as expression):
+            case ast.AnnAssign(target, _, expression) if expression:
                 self.assign(target, self.value(expression))
             case ast.AugAssign(target, sign, expression) if type(sign) in BINARY:
                 self._augment(target, lambda old: self.in_place(BINARY[type(sign)], old, self.value(expression)))

@@ -278,7 +278,7 @@ def adopted(value: Value, seen: dict[int, tuple[Value, Value]]) -> Value:
         result.entries = [(when, adopted(item, seen)) for when, item in result.entries]
         result.values = [adopted(item, seen) for item in result.values]
     elif is_object(result):
-        vars(result).update({name: adopted(content, seen) for name, content in vars(result).items()})
+        result.__dict__.update({name: adopted(content, seen) for name, content in vars(result).items()})
     return result
 
 
@@ -306,5 +306,5 @@ def concrete(value: Value, model: Model, seen: dict[int, Value]) -> Value:
         result = value.kind(items)
     elif is_object(value):
         result = seen[id(value)] = object.__new__(type(value))
-        vars(result).update({name: concrete(content, model, seen) for name, content in vars(value).items()})
+        result.__dict__.update({name: concrete(content, model, seen) for name, content in vars(value).items()})
     return seen.setdefault(id(value), result)

@@ -1,7 +1,8 @@
 """The theorems that tie the plain port to the reference. They call nothing in the port, so no edit there weakens them.
 
 Like a contract, each takes the arguments that it names. ``result`` is the value of the call. For a procedure, it is
-the arguments after the call. A theorem returns a bool, or the value that it found and the value that must equal it.
+the arguments after the call, and ``chains_after`` is ``chains`` then.
+A theorem returns a bool, or the value that it found and the value that must equal it.
 """
 
 from collections.abc import Callable, Hashable
@@ -90,11 +91,44 @@ def vote_in(holder: Any) -> Vote:
     return Vote(holder.focus, holder.error, holder.flags)
 
 
+# ---- The valid calls. They are the only hypotheses, beside the ranges of C's types.
+
+
+def has_slot(cluster: Any, slot: int | None) -> bool:
+    """Return whether the lists of a cluster have an entry for a slot, if that is one."""
+    return slot is None or (slot < len(cluster.array) and (cluster.pmp is None or slot < len(cluster.pmp.types)))
+
+
+def is_valid_cluster(cluster: Any) -> bool:
+    """Each member and the focus have a slot."""
+    return has_slot(cluster, cluster.nchains - 1) and has_slot(cluster, cluster.focus)
+
+
+def is_valid_vote(cluster: Any, preferred: int | None) -> bool:
+    """So has the preferred member."""
+    return is_valid_cluster(cluster) and has_slot(cluster, preferred)
+
+
+def is_valid_search(cluster: Any, voters: set[int], answers: Any) -> bool:
+    """Each voter is in the cluster, and has an answer."""
+    return is_valid_cluster(cluster) and all(slot < cluster.nchains and slot < len(answers) for slot in voters)
+
+
+def is_valid_write(pfs: Any, took: set[int], touched: set[int]) -> bool:
+    """The write and the marks name only nodes of the PFS."""
+    return all(slot < len(pfs.types) for slot in took | touched | pfs.behind)
+
+
+def is_valid_damage(cluster: Any, slot: int) -> bool:
+    """The slot has a role."""
+    return is_valid_cluster(cluster) and (cluster.pmp is None or slot < len(cluster.pmp.types))
+
+
 # ---- structures.py
 
 
 def the_owner_is_found(child: Any, result: Any) -> Equal:
-    """The owner is the first chain upwards that is no indirect block. This is the step of an induction."""
+    """The owner is the first chain upwards that is no indirect block."""
     return result, owner(child)
 
 
@@ -122,10 +156,10 @@ def the_verdict_is_stored(cluster: Any, preferred: int | None, result: Any) -> E
     return vote_in(result[0]), preferring(cluster, preferred)
 
 
-def a_mark_causes_a_new_vote(cluster: Any, result: Any) -> Equal:
+def a_mark_causes_a_new_vote(focused: Any, result: Any) -> Equal:
     """The focus is preferred. A cluster with an error keeps its focus, error and flags."""
-    is_due = cluster.pmp is not None and bool(cluster.pmp.behind) and not cluster.error
-    return vote_in(result[0]), preferring(cluster, cluster.focus) if is_due else vote_in(cluster)
+    is_due = focused.pmp is not None and bool(focused.pmp.behind) and not focused.error
+    return vote_in(result[0]), preferring(focused, focused.focus) if is_due else vote_in(focused)
 
 
 def a_refusal_ends_the_access(cluster: Any, result: Any) -> Equal:
@@ -204,15 +238,25 @@ def a_damaged_super_root_is_flagged(cluster: Any, slot: int, written: Any, resul
     return owner(result[2]).flags, owner(written).flags | (CHAIN_DAMAGED if is_damaged else 0)
 
 
-def other_flags(cluster: Any, written: Any) -> tuple[int, ...]:
-    """Return the flags of a written indirect block, and those of each member and its owner."""
-    flags: tuple[int, ...] = (written.flags if written.bref.type == BrefType.INDIRECT else 0,)
-    for k in range(MAXCLUSTER):
-        chain = cluster.array[k].chain if k < len(cluster.array) else None
-        flags = (*flags, 0 if chain is None else chain.flags, 0 if chain is None else owner(chain).flags)
-    return flags
+def no_other_chain_is_flagged(chains: Any, written: Any, chains_after: Any) -> Equal:
+    """The flags of all other chains stay, even if the written one or its owner is a member."""
+    expected = tuple(chains_after[k].flags if old is owner(written) else old.flags for k, old in enumerate(chains))
+    return tuple(chain.flags for chain in chains_after), expected
 
 
-def no_other_chain_is_flagged(cluster: Any, written: Any, result: Any) -> Equal:
-    """The flags of a written indirect block stay, and so do those of each member and its owner."""
-    return other_flags(result[0], result[2]), other_flags(cluster, written)
+# ---- writes.py
+
+
+def copied_byte(edited: Any, own: Any, offset: int) -> Any:
+    """The offsets and flags are those of hammer2_inode_data in hammer2_disk.h."""
+    if offset >= 0x200:  # the block table, or with DIRECTDATA the content
+        if edited[0x51] & 1:
+            return edited[offset]
+        return 0 if own[0x51] & 1 else own[offset]
+    is_of_the_node = offset in (0x03, 0x87) or 0x90 <= offset < 0xB0  # its role, its subtype and its two ids
+    return own[offset] if is_of_the_node and edited[0x51] & 2 else edited[offset]  # PFSROOT
+
+
+def the_inode_is_copied(edited: Any, own: Any, result: Any) -> Equal:
+    """A node keeps its block table, and in a root its role and ids. Embedded data never becomes a block table."""
+    return tuple(result[1]), tuple(copied_byte(edited, own, offset) for offset in range(1024))

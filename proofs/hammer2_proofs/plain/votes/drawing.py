@@ -4,8 +4,8 @@ from collections.abc import Iterator, Mapping
 from enum import IntEnum
 from typing import Any, Final
 
-from hammer2_proofs.plain.reference import owner
-from hammer2_spec.vocabulary import CHAIN_DAMAGED, BrefType, ClusterFlag, Error, PfsType
+from hammer2_proofs.plain.votes.reference import owner
+from hammer2_spec.vocabulary import CHAIN_DAMAGED, INODE_BYTES, BrefType, ClusterFlag, Error, PfsType
 
 WIDTH: Final = 10
 
@@ -15,11 +15,13 @@ def call(function: str, arguments: Mapping[str, Any]) -> list[str]:
     lines: list[str] = []
     written = []
     for name, value in arguments.items():
-        if name == "cluster":
+        if hasattr(value, "nchains"):
             lines += _cluster(value)
-        elif hasattr(value, "types"):
+            written.append("cluster")
+            continue
+        if hasattr(value, "types"):
             lines += _table(_nodes(value, len(value.types)))
-        elif hasattr(value, "bref"):
+        elif hasattr(value, "bref") or isinstance(value, bytearray):
             lines.append(row(name, value))
         else:
             written.append(f"{name}={_flags(value) if name == 'access' else _text(value)}")
@@ -34,10 +36,12 @@ def row(label: str, value: Any) -> str:
 
 
 def _text(value: Any) -> str:
-    if hasattr(value, "focus"):
+    if all(hasattr(value, name) for name in ("focus", "error", "flags")):
         return f"focus {value.focus}, error {_named(Error, value.error)}, flags {_flags(value.flags)}"
     if hasattr(value, "bref"):
         return _chain(value)
+    if isinstance(value, bytearray) or (isinstance(value, tuple) and len(value) == INODE_BYTES):
+        return ", ".join(f"{byte:#04x} at {offset:#x}" for offset, byte in enumerate(value) if byte) or "zeros"
     if isinstance(value, set):
         return f"{{{', '.join(map(str, sorted(value)))}}}"
     return hex(value) if isinstance(value, int) and value > 0xFFFF else str(value)
@@ -46,7 +50,8 @@ def _text(value: Any) -> str:
 def _cluster(cluster: Any) -> Iterator[str]:
     pfs = cluster.pmp
     count = max(cluster.nchains, 0 if pfs is None else len(pfs.types))
-    chains = [cluster.array[slot].chain if slot < cluster.nchains else None for slot in range(count)]
+    chains = [item.chain for item in cluster.array[: cluster.nchains]]
+    chains += [None] * (count - len(chains))
     rows = {"slot": [*map(str, range(count))]} if pfs is None else _nodes(pfs, count)
     rows["tid"] = ["absent" if chain is None else _text(owner(chain).bref.mirror_tid) for chain in chains]
     rows["error"] = [_named(Error, chain.error) if chain and chain.error else "" for chain in chains]
@@ -66,7 +71,7 @@ def _cluster(cluster: Any) -> Iterator[str]:
 def _nodes(pfs: Any, count: int) -> dict[str, list[str]]:
     return {
         "slot": [*map(str, range(count))],
-        "role": [_named(PfsType, role).lower() for role in pfs.types],
+        "role": [_named(PfsType, role).lower() for role in pfs.types] + [""] * (count - len(pfs.types)),
         "marked": ["yes" if slot in pfs.behind else "" for slot in range(count)],
     }
 
@@ -106,13 +111,13 @@ def _chain(chain: Any) -> str:
 
 
 def _named(names: type[IntEnum], number: int | None) -> str:
-    if number is None:
-        return "None"
+    if not isinstance(number, int):
+        return str(number)
     is_named = number in set(names) and (number or names is not Error)
     return names(number).name if is_named else str(int(number))
 
 
 def _flags(flags: int | None) -> str:
-    if flags is None:
-        return "None"
+    if not isinstance(flags, int):
+        return str(flags)
     return " ".join([f"{flags:#x}", *(flag.name for flag in ClusterFlag if flags & flag)])

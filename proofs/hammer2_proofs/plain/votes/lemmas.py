@@ -3,7 +3,7 @@
 from typing import Any
 
 from hammer2_cluster.original.votes import DECIDING_ALONE
-from hammer2_proofs.plain.reference import Equal, as_view, specified
+from hammer2_proofs.plain.votes.reference import Equal, as_view, specified
 from hammer2_spec.original.decision.resolve import members, quorum, votes_at, votes_needed
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType

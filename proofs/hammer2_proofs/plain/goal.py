@@ -1,0 +1,70 @@
+"""A goal of the proof, and the answer to it."""
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from enum import Enum
+from typing import NamedTuple
+
+from hammer2_proofs.engines.smt.obligations import Status
+
+
+class Kind(Enum):
+    """The origin of a goal."""
+
+    PRECONDITION = "precondition"
+    POSTCONDITION = "postcondition"
+    REFERENCE = "reference"
+    """A theorem or lemma that ties the port to the reference."""
+    STRENGTH = "strength"
+    """A decorator of a copy is no weaker than the original's."""
+
+
+class Goal(NamedTuple):
+    """A theorem about a function, with the names that a report gives it."""
+
+    function: str
+    theorem: str
+    statement: str
+    place: str
+    """The file and the line of the theorem."""
+    kind: Kind
+    counterexample: Callable[[float], str | None]
+    """Takes the CPU time for one query. Returns an executed counterexample, or None. Raises Undecided or Unfit."""
+    visited: Iterable[tuple[str, int, object]]
+    """The ``visited`` of its interpreter."""
+
+
+@dataclass(frozen=True)
+class Answer:
+    """z3's answer to one goal."""
+
+    function: str
+    theorem: str
+    statement: str
+    place: str
+    kind: Kind
+    slots: int
+    status: Status
+    seconds: float
+    detail: str
+    """The counterexample, or the reason why there is no answer."""
+
+    @property
+    def headline(self) -> str:
+        """The line that names a goal which is not proved."""
+        theorem = f"{self.theorem} ({self.place})"
+        if self.status is not Status.REFUTED:
+            return f"{theorem} is not proved of {self.function}"
+        if self.kind is Kind.STRENGTH:
+            return f"{theorem} is weaker than the plain port's contract of that name"
+        if self.kind is Kind.PRECONDITION:
+            return f"{theorem} rejects a valid call of {self.function}"
+        return f"{self.function} breaks {theorem}"
+
+    @property
+    def explanation(self) -> list[str]:
+        """The statement of the theorem, and the counterexample or the reason why there is none."""
+        lines = [self.statement, *self.detail.splitlines()]
+        if self.status is Status.REFUTED:
+            lines.insert(1, "z3 found this counterexample, and Python has executed it:")
+        return [f"    {line}" for line in lines if line]

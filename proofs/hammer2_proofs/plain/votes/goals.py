@@ -1,0 +1,81 @@
+"""The goals on vote.py, marks.py and ``copy_inode``. z3 shows, from the text that runs and for all valid arguments, that
+
+    theorem(arguments, function(arguments)) is true, and neither call raises an exception
+
+The theorems are the function's own icontract decorators, and those of ``reference``, which say that it equals the
+reference. A precondition is proved too, and not assumed, so it can hide no input. ``prover`` has the mechanics.
+"""
+
+from collections.abc import Iterator
+from functools import partial
+from typing import Final
+
+from hammer2_cluster.original.votes import DECIDING_ALONE
+from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.plain.goal import Goal
+from hammer2_proofs.plain.votes import lemmas, reference
+from hammer2_proofs.plain.votes.counterexample import Subject
+from hammer2_proofs.plain.votes.prover import Prover
+
+VOTE: Final = ("focus", "error", "flags")
+
+# Each has its function, its arguments in ``arguments``, and the only fields or arguments that it may change.
+OWNER_OF: Final = Subject("structures.owner_of", ("child",))
+DECIDE: Final = Subject("vote.decide", ("cluster", "preferred"))
+TRUSTED: Final = Subject("vote.trusted", ("cluster",))
+USABLE: Final = Subject("vote.usable", ("cluster", "access"))
+RESOLVE: Final = Subject("vote.resolve", ("cluster", "preferred"), VOTE, keywords=("preferred",))
+HEED_MARKS: Final = Subject("vote.heed_marks", ("focused",), VOTE)
+REFUSE: Final = Subject("vote.refuse", ("cluster",), VOTE)
+IDENTITY_OF: Final = Subject("vote.identity_of", ("chain",))
+WINNERS: Final = Subject("vote.winners", ("cluster", "voters", "answers"))
+NEW_MARKS: Final = Subject("marks.new_marks", ("pfs", "took", "touched"))
+NOTE_WRITE: Final = Subject("marks.note_write", ("pmp", "took", "touched"), ("behind",), keywords=("took", "touched"))
+NOTE_DAMAGE: Final = Subject("marks.note_damage", ("cluster", "slot", "written"), ("flags",))
+COPY_INODE: Final = Subject("writes.copy_inode", ("edited", "own"), ("own",))
+
+
+def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
+    """Yield the goals for up to so many slots. Each may use the earlier ones of its prover, so stop at a failure."""
+    new_prover = partial(Prover, port, original, slots)
+
+    yield new_prover("child").theorem(OWNER_OF, reference.the_owner_is_found)  # the other goals rest on this one
+
+    vote = new_prover("cluster", "preferred", "focused", "access", "any_verdict", valid=reference.is_valid_vote)
+    yield from vote.preconditions(DECIDE)
+    for lemma in lemmas.ON_THE_QUORUM:
+        yield vote.theorem(TRUSTED, lemma)
+    yield from vote.postconditions(DECIDE)  # such as a_master_is_the_focus_only_with_a_majority
+    yield vote.theorem(TRUSTED, reference.the_trusted_members_are_those_of_the_reference)
+    for role in DECIDING_ALONE:
+        yield vote.theorem(DECIDE, lemmas.the_ranking_is_as_specified, is_alone=True, preferred=None, role=role)
+    yield vote.theorem(DECIDE, reference.the_verdict_equals_the_specification, preferred=None)
+    yield vote.theorem(DECIDE, reference.a_preferred_slot_wins_as_in_the_reference)
+    yield vote.theorem(RESOLVE, reference.the_verdict_is_stored)
+    yield vote.theorem(RESOLVE._replace(arguments=("cluster",)), reference.the_verdict_is_stored, preferred=None)
+    yield vote.theorem(USABLE, reference.the_usable_members_are_those_of_the_reference)
+    yield vote.theorem(REFUSE, reference.a_refusal_ends_the_access)
+    yield vote.theorem(HEED_MARKS, reference.a_mark_causes_a_new_vote)
+    yield from vote.strength(DECIDE, "any_verdict")
+
+    yield new_prover("chain", "other").theorem(IDENTITY_OF, reference.answers_tell_elements_apart)
+
+    search = new_prover("cluster", "voters", "answers", "any_slots", valid=reference.is_valid_search)
+    yield from search.preconditions(WINNERS)
+    yield from search.postconditions(WINNERS)
+    yield search.theorem(WINNERS, reference.the_winners_are_those_of_the_reference)
+    yield from search.strength(WINNERS, "any_slots")
+
+    marks = new_prover("pfs", "pmp", "took", "touched", "old", "new", "any_slots", valid=reference.is_valid_write)
+    yield from marks.preconditions(NEW_MARKS)
+    yield from marks.postconditions(NEW_MARKS)
+    yield marks.theorem(NEW_MARKS, reference.the_new_marks_are_those_of_the_reference)
+    yield marks.theorem(NEW_MARKS, reference.the_unmarked_nodes_stay_alike)
+    yield marks.theorem(NOTE_WRITE, reference.the_new_marks_are_added)
+    yield from marks.strength(NEW_MARKS, "any_slots")
+
+    damage = new_prover("cluster", "slot", "written", "chains", valid=reference.is_valid_damage)
+    yield damage.theorem(NOTE_DAMAGE, reference.a_damaged_super_root_is_flagged)
+    yield damage.theorem(NOTE_DAMAGE, reference.no_other_chain_is_flagged)
+
+    yield new_prover("edited", "own").theorem(COPY_INODE, reference.the_inode_is_copied)

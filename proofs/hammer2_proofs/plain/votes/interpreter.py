@@ -1,0 +1,158 @@
+"""The interpreter for the votes. It hides what the arguments leave out, and gives equal calls equal conditions."""
+
+import operator
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from types import FunctionType
+from typing import Any, NamedTuple
+
+from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both
+from hammer2_proofs.engines.interpreter.comparisons import Relation
+from hammer2_proofs.engines.interpreter.interpreter import Interpreter
+from hammer2_proofs.engines.interpreter.runs import Ending
+from hammer2_proofs.engines.interpreter.values import (
+    CONSTANT,
+    Choice,
+    Items,
+    Number,
+    Value,
+    Word,
+    any_of,
+    guarded,
+    merged,
+    options,
+    has_identity,
+    identity,
+    is_object,
+    kind_of,
+)
+from hammer2_proofs.plain.folder import Port
+from hammer2_spec.vocabulary import BrefType
+
+
+class _Impure(Exception):
+    """A call is about to change something that it has not made."""
+
+
+class _Call(NamedTuple):
+    names: dict[str, Value]
+    """They are kept, because a key has their addresses."""
+    results: Items
+    endings: list[Ending]
+    read: set[int]
+
+
+class VoteInterpreter(Interpreter):
+    """A pure call runs apart from its caller's path. So a lemma about it applies to each later call, literally."""
+
+    def __init__(self, port: Port, stubs: Mapping[Any, Callable[..., Value]], *, hides_parents: bool) -> None:
+        super().__init__(stubs)
+        self._port, self._hides_parents = port, hides_parents
+        self._impure: set[FunctionType] = set()
+        self._results: dict[object, _Call] = {}
+        self._has_changed_an_argument = False
+
+    def _is_argument(self, leaf: Value) -> bool:
+        return has_identity(leaf) and id(leaf) not in self._births
+
+    def field(self, name: str, owner: Value) -> Value:
+        """Only ``owner_of`` may read a parent, so the other theorems hold at any depth."""
+        if name == "parent" and self._hides_parents:
+            self.refuse("only owner_of may read a parent")
+        return super().field(name, owner)
+
+    def owner(self, chain: Value) -> Value:
+        """Stand for ``owner_of``. The parent of an argument stands for the owner, however far above that is."""
+
+        def of_leaf(leaf: Value) -> Value:
+            is_indirect = self.compare(operator.eq, self.attribute(self.field("bref", leaf), "type"), BrefType.INDIRECT)
+            if not self._is_argument(leaf):
+                self.refuse("the owner of a chain that is no argument")
+            above = guarded(is_indirect, [option for option in options(leaf.parent) if option[1] is not None])
+            return merged([*above, (-any_of(above), leaf)])
+
+        return self.each(of_leaf, chain)
+
+    def _compare(self, relation: Relation, one: Value, other: Value) -> Condition:
+        """Only this could show a pure function which objects its arguments share."""
+        if has_identity(one) and has_identity(other) and (relation is operator.is_ or is_object(one)):
+            if self._port.has(self.frame.file):
+                self.refuse("a vote may not ask whether two objects are the same")
+        return super()._compare(relation, one, other)
+
+    def changing(self, value: Value, part: str = "") -> Condition:
+        """After a change to an argument, the stored results are out of date."""
+        when = super().changing(value, part)
+        self._has_changed_an_argument |= self._is_argument(value)
+        return when
+
+    @contextmanager
+    def procedure(self) -> Iterator[None]:
+        """Meanwhile, arguments may change, if no earlier call has seen them."""
+        results = dict(self._results)
+        yield
+        self._results, self._has_changed_an_argument = results, False
+
+    def run(self, function: FunctionType, names: dict[str, Value]) -> Value:
+        """Run a call for each slot that an argument can be, and only once if it is pure."""
+        if function in self._impure:
+            return super().run(function, names)
+        for name, value in names.items():
+            if isinstance(value, Choice) and SPLIT(function, name, value):
+                return self.each(lambda leaf, name=name: self.run(function, names | {name: leaf}), value)
+        keys = [self._key_of(tuple(value.entries) if self._is_new_set(value) else value) for value in names.values()]
+        key = None if None in keys or self._has_changed_an_argument else (function, *map(kind_of, names.values()), *keys)
+        try:
+            call = self._results.get(key) or self._apart(function, names)
+        except _Impure:
+            self._impure.add(function)
+            return super().run(function, names)
+        path = self.path
+        self.spend(len(call.endings))
+        self.failures += [replace(each, when=when) for each in call.endings if (when := both(path, each.when)) != FALSE]
+        for watch in self._watches:
+            watch.read |= call.read | {*map(id, names.values())}
+        result = self.join(call.results)
+        is_own_set = self._is_new_set(result) and all(result is not each for each in names.values())
+        if key and (is_own_set or self._key_of(result)):
+            self._results[key] = call
+            return self.new(replace(result)) if is_own_set else result
+        return result
+
+    def _apart(self, function: FunctionType, names: dict[str, Value]) -> _Call:
+        def forbid(_value: Value, _part: str) -> bool:
+            raise _Impure
+
+        frame, failures = self.frame, self.failures
+        self.frame, self.failures = replace(frame, entered=TRUE, live=TRUE), []
+        try:
+            with self.watching("", forbid) as watch:
+                results = self.under(TRUE, super().run, function, names)
+            return _Call(names, results, [*dict.fromkeys(self.failures)], watch.read)
+        finally:
+            self.frame, self.failures = frame, failures
+
+    def _is_new_set(self, value: Value) -> bool:
+        return kind_of(value) is set and not self._is_argument(value)
+
+    def _key_of(self, value: Value) -> object:
+        """Return a key that two values share only if they are alike and stay so, or else None."""
+        if isinstance(value, (*CONSTANT, Number)) or self._is_argument(value):
+            return identity(value)
+        if isinstance(value, Word):
+            return Word, *value.bits
+        if not isinstance(value, (tuple, Choice)):
+            return None
+        keys = [*map(self._key_of, value if isinstance(value, tuple) else value.options)]
+        return None if None in keys else (type(value), *keys)
+
+
+import os
+def SPLIT(function, name, value):
+    mode = os.environ.get("SPLIT", "1")
+    ok = all(leaf is None or type(leaf) is int for _, leaf in value.options)
+    if mode == "0": return False
+    if mode == "1": return ok and function.__name__ in ("tid_at", "error_of", "role_of", "outranks")
+    if mode == "2": return ok and name not in ("preferred", "wanted")
+    return ok

@@ -1,0 +1,250 @@
+"""Turn a function of the plain port and a theorem about it into a question for z3."""
+
+import inspect
+import operator
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import nullcontext
+from dataclasses import replace
+from functools import partial
+from typing import Any, NamedTuple
+
+import hammer2_cluster.original.resolve
+import hammer2_spec.original.decision.resolve
+from hammer2_proofs.engines.interpreter.circuit import (
+    FALSE,
+    TRUE,
+    Condition,
+    Model,
+    both,
+    either,
+    implies,
+    plainest,
+    solve,
+)
+from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Ending, Failure, Refusal
+from hammer2_proofs.engines.interpreter.values import Value, concrete, is_object
+from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN
+from hammer2_proofs.plain.folder import Port, postconditions_of, preconditions_of
+from hammer2_proofs.plain.goal import Goal, Kind
+from hammer2_proofs.plain.votes import reference
+from hammer2_proofs.plain.votes.arguments import Arguments
+from hammer2_proofs.plain.votes.counterexample import Function, Replay, Subject, is_equation
+from hammer2_proofs.plain.votes.interpreter import VoteInterpreter
+
+Names = Mapping[str, Value]
+
+
+class Outcome(NamedTuple):
+    """The ways in which some code can end, and its value in all other runs."""
+
+    endings: list[Ending]
+    value: Value
+
+    @property
+    def accepts(self) -> Condition:
+        """The condition that a contract is true, and raises nothing."""
+        return both(self.value, *[-each.when for each in self.endings])
+
+    @property
+    def refusals(self) -> list[Ending]:
+        """The refusals that no exception precedes."""
+        found: list[Ending] = []
+        has_failed = FALSE
+        for each in self.endings:
+            if isinstance(each, Refusal):
+                found.append(replace(each, when=both(each.when, -has_failed)))
+            else:
+                has_failed = either(has_failed, each.when)
+        return found
+
+
+class Prover:
+    """A sequence of goals about the same symbolic arguments, which ``valid`` accepts."""
+
+    def __init__(self, port: Port, original: Port, slots: int, *names: str, valid: Function | None = None) -> None:
+        self._port, self._original = port, original
+        self._new_arguments = partial(Arguments, port, slots, names)
+        self._arguments = self._new_arguments()
+        self._calls: dict[object, Outcome] = {}
+
+        # The step `proofs` shows that the reference counts the votes as its specification does.
+        specified = hammer2_spec.original.decision.resolve.quorum
+        stubs: dict[Function, Function] = {hammer2_cluster.original.resolve.quorum: lambda i, *x: i.call(specified, *x)}
+        if hides_parents := "child" not in names:
+            owners = [reference.owner, *(each.function("structures.owner_of") for each in (port, original))]
+            stubs |= dict.fromkeys(owners, VoteInterpreter.owner)
+        self._interpreter = VoteInterpreter(port, stubs, hides_parents=hides_parents)
+
+        self._valid = valid
+        self._is_valid = self._holds(valid, self._arguments.by_name).accepts if valid else TRUE
+        self._hypotheses = [*self._arguments.ranges, self._is_valid]
+        self._proved: list[Condition] = []
+        if not solve(self._hypotheses, seconds=60):
+            raise AssertionError("no arguments are valid")
+
+    # The kinds of goals
+
+    def preconditions(self, subject: Subject) -> Iterator[Goal]:
+        """Yield the goals that each precondition accepts all valid calls, and that together they accept no other."""
+        function, replay = self._function_of(subject), self._replay(subject)
+        names = subject.parameters(function, self._arguments.by_name)
+        together = Outcome([], TRUE)
+        for condition in preconditions_of(function):
+            found = self._holds(condition, names)
+            together = Outcome(together.endings + found.endings, both(together.value, found.value))
+            yield self._goal(subject, condition, Kind.PRECONDITION, found, partial(replay.rejection, condition))
+        for wanted in preconditions_of(self._original.function(subject.name)):
+            claim = Outcome(together.refusals, implies(together.accepts, self._is_valid))
+            own, acceptance = self._namesake(function, wanted, preconditions_of), partial(replay.acceptance, self._valid)
+            yield self._goal(subject, own, Kind.STRENGTH, claim, acceptance, self._arguments.ranges)
+
+    def postconditions(self, subject: Subject) -> Iterator[Goal]:
+        """Yield a goal for each postcondition of a pure function."""
+        function = self._function_of(subject)
+        self._interpreter.proved_elsewhere.add(function)
+        call = self._call(subject, {})
+        self._interpreter.proved_elsewhere.clear()
+        names = self._with_a_result(subject, call.value.get("result"))
+        for condition in postconditions_of(function):
+            found = self._holds(condition, names)
+            claim = Outcome(call.endings + found.endings, found.value)
+            yield self._goal(subject, condition, Kind.POSTCONDITION, claim, partial(self._replay(subject).breach, condition))
+
+    def strength(self, subject: Subject, result: str) -> Iterator[Goal]:
+        """Yield a goal for each postcondition of the original: that of the copy implies it, for any result."""
+        function, known = self._function_of(subject), self._arguments.by_name
+        names = self._with_a_result(subject, known[result])
+        for wanted in postconditions_of(self._original.function(subject.name)):
+            own = self._namesake(function, wanted, postconditions_of)
+            found, demanded = self._holds(own, names), self._holds(wanted, known | {"result": known[result]})
+            is_broken = demanded._replace(value=-demanded.value).accepts
+            # Where the original may raise an exception, by the order of a set, it demands nothing.
+            unknown = [each for each in demanded.refusals if each.cause != SET_ORDER]
+            unknown += [replace(each, when=both(each.when, is_broken)) for each in found.refusals]
+            claim = Outcome(unknown, -both(found.accepts, is_broken))
+            weakness = partial(self._replay(subject).weakness, own, wanted, result)
+            yield self._goal(subject, own, Kind.STRENGTH, claim, weakness, self._hypotheses)
+
+    def theorem(self, subject: Subject, theorem: Function, *, is_alone: bool = False, **fixed: Value) -> Goal:
+        """Return the goal of a theorem with some arguments fixed. With ``is_alone``, it uses no earlier goal."""
+        call = self._call(subject, fixed)
+        fixed["function"] = self._function_of(subject)
+        found = self._holds(theorem, self._arguments.by_name | fixed | call.value) if call.value else Outcome([], TRUE)
+        claim = Outcome(call.endings + found.endings, found.value)
+        violation = partial(self._replay(subject).violation, theorem, fixed)
+        return self._goal(subject, theorem, Kind.REFERENCE, claim, violation, self._hypotheses if is_alone else None)
+
+    # The symbolic runs
+
+    def _function_of(self, subject: Subject) -> Function:
+        """Return a function that takes the arguments by position, and by the keywords that its callers use."""
+        function = self._port.function(subject.name)
+        signature = inspect.signature(function)
+        by_position = [name for name in subject.arguments if name not in subject.keywords]
+        by_keyword = {name: name for name in subject.arguments if name in subject.keywords}
+        try:
+            fits = signature.bind(*subject.arguments) == signature.bind(*by_position, **by_keyword)
+        except TypeError:
+            fits = False
+        if not fits:
+            raise self._port.unfit(function, f"{function.__name__} must take ({', '.join(subject.arguments)})")
+        return function
+
+    def _namesake(self, function: Function, wanted: Function, contracts_of: Callable[..., list[Function]]) -> Function:
+        for condition in contracts_of(function):
+            if condition.__name__ == wanted.__name__:
+                return condition
+        raise self._port.unfit(function, f"{function.__name__} lacks the contract {wanted.__name__}")
+
+    def _outcome(self, action: Callable[[], Value], otherwise: Value) -> Outcome:
+        self._interpreter.failures = []
+        found = self._interpreter.under(TRUE, action)
+        return Outcome(self._interpreter.failures, found[0][1] if found else otherwise)
+
+    def _call(self, subject: Subject, fixed: Names) -> Outcome:
+        """Call a function, or a procedure on arguments of its own. The value has the further names of a theorem."""
+        interpreter, function = self._interpreter, self._function_of(subject)
+        key = subject, *[fixed.get(name, name) for name in subject.arguments]
+        if key in self._calls:
+            return self._calls[key]
+        known = (self._new_arguments() if subject.changes else self._arguments).by_name | fixed
+        arguments = tuple(known[name] for name in subject.arguments)
+
+        def may_change(value: Value, part: str) -> bool:
+            if is_object(value):
+                return part in subject.changes and (type(value).__name__ == "Chain") == ("written" in subject.arguments)
+            return any(value is (known["pfs"].behind if name == "behind" else known.get(name)) for name in subject.changes)
+
+        def call() -> Names:
+            with interpreter.watching(f"a change to something that must stay in {function.__name__}", may_change):
+                result = interpreter.call(function, *arguments)
+            return {"result": arguments if subject.changes else result, "chains_after": known.get("chains")}
+
+        with interpreter.procedure() if subject.changes else nullcontext():
+            self._calls[key] = self._outcome(call, {})
+        return self._calls[key]
+
+    def _with_a_result(self, subject: Subject, result: Value) -> Names:
+        """Return the names of a postcondition. The call has shown whether a snapshot can fail."""
+        function = self._function_of(subject)
+        names = subject.parameters(function, self._arguments.by_name)
+        return names | self._outcome(partial(self._interpreter.snapshots, function, names), {}).value | {"result": result}
+
+    def _holds(self, theorem: Function, names: Names) -> Outcome:
+        interpreter = self._interpreter
+
+        def holds() -> Condition:
+            value = interpreter.evaluate(theorem, names)
+            return interpreter.compare(operator.eq, *value) if is_equation(theorem) else interpreter.truth(value)
+
+        return self._outcome(holds, FALSE)
+
+    # The questions
+
+    def _replay(self, subject: Subject) -> Replay:
+        return Replay(self._port, subject)
+
+    def _goal(
+        self,
+        subject: Subject,
+        theorem: Function,
+        kind: Kind,
+        claim: Outcome,
+        replay: Callable[[Callable[[], dict[str, Any]]], str],
+        hypotheses: list[Condition] | None = None,
+    ) -> Goal:
+        """Without hypotheses of its own, a goal has the valid arguments and all earlier goals."""
+        function = self._function_of(subject)
+
+        def counterexample(seconds: float) -> str | None:
+            proved = {*self._proved}
+            endings = [each for each in (*claim.endings, Failure(-claim.value, "", 0, "")) if -each.when not in proved]
+            known = [*self._hypotheses, *self._proved] if hypotheses is None else hypotheses
+            model = SOLVE([*known, either(*[each.when for each in endings])], seconds)
+            if model is None:
+                if self._is_valid in known:
+                    self._proved += dict.fromkeys(-each.when for each in endings)
+                return None
+            first = next(place for place, each in enumerate(endings) if model.holds(each.when))
+            ending = endings[first]
+            if isinstance(ending, Refusal):
+                if self._port.has(ending.file):
+                    raise self._port.outside_the_dialect(ending.file, ending.line, ending.cause)
+                raise self._port.unfit(function, f"{function.__name__} does not fit {theorem.__name__}: {ending.cause}")
+            question = [*known, ending.when, *[-each.when for each in endings[:first]]]
+            return replay(partial(self._values, plainest(model, question, self._arguments.wishes)))
+
+        code = theorem.__code__
+        place = f"{self._port.shown(code.co_filename)}:{code.co_firstlineno}"
+        statement = " ".join((inspect.getdoc(theorem) or "").split())
+        visited, self._interpreter.visited = self._interpreter.visited, []
+        return Goal(subject.function, theorem.__name__, statement, place, kind, counterexample, visited)
+
+    def _values(self, model: Model) -> dict[str, Any]:
+        seen: dict[int, Value] = {}
+        return {name: concrete(value, model, seen) for name, value in self._arguments.by_name.items()}
+
+
+import os
+def SOLVE(c, s):
+    return solve(c, s, eval(os.environ.get("OPT", "MOSTLY_BOOLEAN")), eval(os.environ.get("TAC", "()")))
