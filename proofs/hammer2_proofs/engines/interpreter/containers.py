@@ -88,11 +88,15 @@ class Containers(Comparisons):
 
     def insert(self, target: Collection, items: Items) -> None:
         """Add items to a set."""
-        target.entries = self.distinct(target.entries + guarded(self.changing(target, GROWTH), items))
+        added = guarded(self.changing(target, GROWTH), items)
+        with self.on_all_paths():
+            target.entries = self.distinct(target.entries + added)
 
     def discard(self, target: Collection, items: Items) -> None:
         """Remove items from a set."""
-        target.entries = self.filtered(target.entries, guarded(self.changing(target), items), is_among=False)
+        removed = guarded(self.changing(target), items)
+        with self.on_all_paths():
+            target.entries = self.filtered(target.entries, removed, is_among=False)
 
     # Dictionaries
 

@@ -130,6 +130,16 @@ class Runs:
         finally:
             frame.live = live
 
+    @contextmanager
+    def on_all_paths(self) -> Iterator[None]:
+        """Meanwhile, assume nothing about the path. The entries of a container must stay right for other runs too."""
+        frame, entered, live = self.frame, self.frame.entered, self.frame.live
+        frame.entered = frame.live = TRUE
+        try:
+            yield
+        finally:
+            frame.entered, frame.live = entered, live
+
     def provided(self, condition: Condition, test: Callable[..., Condition], *arguments: Value) -> Condition:
         """Return ``condition and test(*arguments)``."""
         found = self.under(condition, test, *arguments)
