@@ -10,7 +10,8 @@ from hammer2_proofs.engines.interpreter.interpreter import Interpreter
 from hammer2_proofs.engines.interpreter.runs import Ending, Refusal
 from hammer2_proofs.engines.interpreter.shape import misfits
 from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import Value, adopted, any_of, boolean, options
+from hammer2_proofs.engines.interpreter.values import Value, adopted, any_of, boolean, is_prefix, options
+from hammer2_proofs.plain.induction.quorums import lemmas
 from hammer2_proofs.plain.induction.states import FILE_TYPES, Family, any_content, any_start, any_state
 from hammer2_proofs.plain.sequences.invariant import check_invariant
 from hammer2_proofs.plain.sequences.nodes import Nodes
@@ -26,6 +27,20 @@ class Chance(NamedTuple):
     answer: Condition
     fault: Value
     slot: Value
+
+
+class Counting(Interpreter):
+    """Notes the sets of slots whose size it takes."""
+
+    def __init__(self, stubs: Any, slots: int) -> None:
+        super().__init__(stubs)
+        self.slots = slots
+        self.counted: dict[bool, dict[tuple[Condition, ...], None]] = {True: {}, False: {}}
+
+    def _count(self, conditions: list[Condition]) -> Value:
+        if len(conditions) == self.slots and not is_prefix(conditions):
+            self.counted['hammer2_proofs' in self.frame.file][tuple(conditions)] = None
+        return super()._count(conditions)
 
 
 class Step:
@@ -44,7 +59,7 @@ class Step:
         step = getattr(Client, name)
         self.arguments = [known[parameter] for parameter in [*inspect.signature(step).parameters][1:]]
         self.chances: list[Chance] = []
-        self.interpreter = Interpreter({Nodes.happens: self._happens})
+        self.interpreter = Counting({Nodes.happens: self._happens}, slots)
         self.interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}
 
         is_locked = any_of([(when, file) for when, file in options(assumed.file) if file is not None])
@@ -53,6 +68,9 @@ class Step:
         self.of_the_step = self._endings(step, after, *self.arguments) + self._endings(Client.check, after)
         self.of_the_invariant = self._endings(check_invariant, after)
         self.of_the_shape = misfits(self.before, after, "client")
+        masters = [options(role)[0][0] for _, role in assumed.nodes.pfs.types.entries]
+        c=self.interpreter.counted; print(len(c[True]),len(c[False]))
+        self.laws = [*lemmas([*c[True]], [*c[False]], masters)]
 
     def _happens(self, interpreter: Interpreter, _nodes: Value, fault: Value, slot: Value) -> Value:
         self.chances.append(Chance(interpreter.path, self.unknowns.bit(), fault, slot))

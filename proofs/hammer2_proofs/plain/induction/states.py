@@ -58,6 +58,7 @@ def any_state(unknowns: Unknowns, family: Family, slots: int) -> Value:
     nodes.file_type, nodes.root.error = unknowns.one_of(*FILE_TYPES), unknowns.one_of(*ERRORS)
     pfs.tid, nodes.volume_tids = unknowns.number(), [unknowns.number() for _ in nodes.slots]
     pfs.behind, client.sound, client.unread, client.renewed = (unknowns.subset(nodes.slots) for _ in range(4))
+    client.keepers, client.electors = unknowns.subset(nodes.slots), unknowns.subset(nodes.slots)
     client.attempted, client.expected, client.durable, client.obsolete = (any_content(unknowns) for _ in range(4))
 
     file, kept = nodes.kmalloc(), nodes.kmalloc()

@@ -22,42 +22,36 @@ def check_invariant(client: Client) -> None:
         assert not client.unread, "only a lock can fail to read"
 
 
-def every_mount_hears(client: Client, masters: set[int]) -> bool:
-    """Return whether the voters of each mount include one of these. Two quorums always meet."""
-    return client.is_quorum(masters) or masters == client.masters()
+def every_mount_hears(client: Client, nodes: set[int]) -> bool:
+    """Return whether the voters of each mount include one of these nodes. Two quorums always meet."""
+    return nodes <= client.masters() and (client.is_quorum(nodes) or nodes == client.masters())
 
 
 def check_disks(client: Client) -> None:
-    """Each mount hears a master that outranks all contents which must not return."""
+    """The masters that stored the durable content outrank all contents which must not return."""
     disks = client.nodes.disks
+    assert every_mount_hears(client, client.keepers), "a quorum must have stored the durable content"
     assert client.obsolete <= client.attempted, "a new write must be one that may return"
-    keepers = client.masters()
     for disk in disks:
         if not client.may_return(disk.content):
-            keepers &= {node for node in client.nodes.slots if disks[node].tid > disk.tid}
+            for node in sorted(client.keepers):
+                assert disks[node].tid > disk.tid, "a quorum must outrank each content that must not return"
         for other in disks:
             assert disk.tid != other.tid or disk.file_tid == other.file_tid, "equal roots must have equal files"
-    assert every_mount_hears(client, keepers), "a quorum must outrank each content that must not return"
 
 
 def check_epochs(client: Client) -> None:
-    """Each mount learns of every tid in use, so it passes them all."""
+    """The voters of the last mount have promised every epoch in use, so the next mount passes all tids."""
     nodes = client.nodes
-    if client.is_soft():
+    if client.is_soft():  # it reads all soft masters instead
         for disk in nodes.disks:
             assert any(disk.tid <= nodes.disks[node].tid for node in client.masters()), "no slave may be ahead"
         return
-    promised = client.masters()
-    for disk in nodes.disks:
-        promised &= having_promised(client, disk.tid)
-    if client.sound:
-        promised &= having_promised(client, nodes.pfs.tid)
-    assert every_mount_hears(client, promised), "a quorum must have promised each epoch in use"
-
-
-def having_promised(client: Client, tid: int) -> set[int]:
-    """Return the nodes whose volume has reached the epoch of a tid."""
-    return {node for node in client.nodes.slots if client.nodes.volume_tids[node] // EPOCH >= tid // EPOCH}
+    assert every_mount_hears(client, client.electors), "a quorum must have voted in the last mount"
+    for node in sorted(client.electors):
+        promised = nodes.volume_tids[node] // EPOCH
+        assert all(disk.tid // EPOCH <= promised for disk in nodes.disks), "the epoch of each disk must be promised"
+        assert not client.sound or nodes.pfs.tid // EPOCH <= promised, "the client's epoch must be promised"
 
 
 def check_sound_nodes(client: Client) -> None:

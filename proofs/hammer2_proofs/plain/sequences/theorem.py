@@ -40,6 +40,7 @@ class Client:
         self.expected = FIRST_CONTENT  # the last one that stands
         self.durable = FIRST_CONTENT  # the last one that a quorum of sound masters has had on its disks
         self.obsolete = FIRST_CONTENT  # the last one before that moment; only ``durable`` and later ones may return
+        self.keepers, self.electors = self.masters(), self.masters()  # for invariant.py: the last quorums
 
     def check(self) -> None:
         """End a step. This holds after each one."""
@@ -163,7 +164,10 @@ class Client:
 
         voters = self.masters() - nodes.having(Fault.REMOUNT, Fault.PROMISE, Fault.PROMISE_REPLY)
         are_enough = voters == self.masters() if self.is_soft() else self.is_quorum(voters)
-        newest = {node for node in voters if are_enough and all(tids[node] >= tids[other] for other in voters)}
+        newest = set()
+        if are_enough:
+            self.electors = voters
+            newest = {node for node in voters if all(tids[node] >= tids[other] for other in voters)}
         self.sound = newest - nodes.having(Fault.RESTAMP, Fault.RESTAMP_REPLY)
         self.sound -= nodes.having(Fault.DISCONNECT) & nodes.pfs.behind  # it had nothing to lose, so either is right
         assert (error == 0) == bool(self.sound), "a mount must succeed exactly if enough masters work"
@@ -202,7 +206,7 @@ class Client:
         for node in sorted(self.writers()):
             assert self.nodes.disks[node].content == self.expected, "a sound master must have stored the last write"
         if self.is_quorum(self.writers()):
-            self.durable, self.obsolete = self.expected, self.attempted
+            self.durable, self.obsolete, self.keepers = self.expected, self.attempted, self.writers()
 
     def may_return(self, content: bytes) -> bool:
         """Return whether a mount may show this content."""
