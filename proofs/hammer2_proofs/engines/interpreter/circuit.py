@@ -17,6 +17,8 @@ SIMPLIFYING_SECONDS: Final = 20
 
 _nodes: Final[list[frozenset[Condition] | z3.BoolRef]] = [frozenset(), frozenset()]
 _numbers: Final[dict[object, Condition]] = {frozenset(): TRUE}
+_inputs: Final[dict[Condition, tuple[Condition, ...]]] = {TRUE: ()}
+"""The conditions from which each gate was first made. z3 learns more from these than from their parts."""
 _terms: Final[dict[Condition, z3.BoolRef]] = {TRUE: z3.BoolVal(True)}
 
 
@@ -27,16 +29,15 @@ class Undecided(Exception):
 @contextmanager
 def scope() -> Iterator[None]:
     """Afterwards, forget the conditions that this block has made. No value may keep one."""
-    nodes, numbers, terms = len(_nodes), len(_numbers), len(_terms)
+    nodes, sizes = len(_nodes), [(table, len(table)) for table in (_numbers, _inputs, _terms)]
     try:
         yield
     finally:
         both.cache_clear()
         del _nodes[nodes:]
-        while len(_numbers) > numbers:
-            _numbers.popitem()
-        while len(_terms) > terms:
-            _terms.popitem()
+        for table, size in sizes:
+            while len(table) > size:
+                table.popitem()
 
 
 def _number(key: object, node: frozenset[Condition] | z3.BoolRef) -> Condition:
@@ -64,7 +65,11 @@ def both(*conditions: Condition) -> Condition:
     for each in inputs:
         if each < 0 and (-each in inputs or (isinstance(node := _nodes[-each], frozenset) and node <= inputs)):
             return FALSE
-    return next(iter(inputs)) if len(inputs) == 1 else _number(inputs, inputs)
+    if len(inputs) == 1:
+        return next(iter(inputs))
+    number = _number(inputs, inputs)
+    _inputs.setdefault(number, tuple(sorted({*conditions} - {TRUE})))
+    return number
 
 
 def either(*conditions: Condition) -> Condition:
@@ -92,15 +97,14 @@ def given(known: Condition, condition: Condition) -> Condition:
     return both(*parts(condition) - parts(known))
 
 
-def _missing(root: Condition, known: Container[Condition]) -> list[Condition]:
-    """Return the nodes that a condition needs and that are not known, each after its inputs."""
-    found, stack = set(), [abs(root)]
+def _missing(roots: Iterable[Condition], known: Container[Condition]) -> list[Condition]:
+    """Return the nodes that some conditions need and that are not known, each after its inputs."""
+    found, stack = set(), [*map(abs, roots)]
     while stack:
         number = stack.pop()
         if number not in found and number not in known:
             found.add(number)
-            if isinstance(node := _nodes[number], frozenset):
-                stack += map(abs, node)
+            stack += map(abs, _inputs.get(number, ()))
     return sorted(found)
 
 
@@ -108,11 +112,11 @@ def term(condition: Condition) -> z3.BoolRef:
     """Return a condition as a term of z3. This uses the C interface, because ``z3.And`` is ten times slower."""
     if condition not in _terms:
         context = z3.main_ctx().ref()
-        for number in _missing(condition, _terms):
+        for number in _missing([condition], _terms):
             node = _nodes[number]
             if isinstance(node, frozenset):
-                inputs = (z3.Ast * len(node))(*[term(each).ast for each in sorted(node)])
-                node = z3.BoolRef(z3.Z3_mk_and(context, len(node), inputs))
+                inputs = [term(each).ast for each in _inputs[number]]
+                node = z3.BoolRef(z3.Z3_mk_and(context, len(inputs), (z3.Ast * len(inputs))(*inputs)))
             _terms[number] = node
         if condition < 0:
             _terms[condition] = z3.BoolRef(z3.Z3_mk_not(context, _terms[-condition].ast))
@@ -133,26 +137,36 @@ class Model:
     def holds(self, condition: Condition) -> bool:
         """Return the value of a condition."""
         known = self._known
-        for number in _missing(condition, known):
+        for number in _missing([condition], known):
             node = _nodes[number]
             if isinstance(node, frozenset):
-                known[number] = all(known[abs(each)] == (each > 0) for each in node)
+                known[number] = all(known[abs(each)] == (each > 0) for each in _inputs[number])
             else:
                 known[number] = z3.is_true(self._evaluate(node))
         return known[abs(condition)] == (condition > 0)
 
 
-def solve(
-    conditions: Iterable[Condition],
-    seconds: float,
-    options: Z3Options = (("relevancy", 0),),
-    tactics: tuple[str, ...] = (),
-) -> Model | None:
+def _solver_for(conditions: list[Condition], options: Z3Options) -> z3.Solver:
+    """Give z3 clauses, with a variable for each gate. On nested terms it is several times slower."""
+    numbers = _missing(conditions, ())
+    clauses: list[Iterable[Condition]] = [[each] for each in conditions]
+    for gate in filter(_inputs.__contains__, numbers):
+        clauses += [(-gate, each) for each in _inputs[gate]]
+        clauses.append([gate, *[-each for each in _inputs[gate]]])
+    names = {each: f"gate{each}" for each in numbers} | {-each: f"(not gate{each})" for each in numbers}
+    lines = [f"(declare-const {names[each]} Bool)" for each in numbers]
+    lines += [f"(assert (or {' '.join(map(names.__getitem__, clause))}))" for clause in clauses]
+    solver = z3.SimpleSolver()
+    solver.set(**dict(options))
+    solver.from_string("\n".join(lines))
+    solver.add(*[z3.Bool(names[each]) == _nodes[each] for each in numbers if each not in _inputs])
+    return solver
+
+
+def solve(conditions: Iterable[Condition], seconds: float, options: Z3Options = (("relevancy", 0),)) -> Model | None:
     """Return a model of all these conditions, or None if there is none. Raises Undecided after so much CPU time."""
     conditions = [*conditions]
-    if FALSE in conditions:
-        return None
-    found = search([*map(term, conditions)], seconds, options, tactics)
+    found = None if FALSE in conditions else search(_solver_for(conditions, options), seconds)
     if isinstance(found, str):
         raise Undecided(found)
     return None if found is None else Model(found)
@@ -160,9 +174,8 @@ def solve(
 
 def plainest(model: Model, conditions: Iterable[Condition], wishes: Sequence[Condition]) -> Model:
     """Improve a model, so that it meets each wish which the earlier ones allow. Try all at once, and else each half."""
-    solver = z3.SimpleSolver()
-    solver.set(timeout=1000, ctrl_c=False, **dict(MOSTLY_BOOLEAN))
-    solver.add(*map(term, conditions))
+    solver = _solver_for([*conditions], MOSTLY_BOOLEAN)
+    solver.set(timeout=1000, ctrl_c=False)
     waiting, deadline = [[*map(term, wishes)]], time.process_time() + SIMPLIFYING_SECONDS
     while waiting and time.process_time() < deadline:
         tried = waiting.pop()

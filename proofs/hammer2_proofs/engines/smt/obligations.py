@@ -242,9 +242,9 @@ def find_model(conditions: Sequence[Truth]) -> "Found":
     return _ask("z3", conditions, min(TIMEOUT_SECONDS, _LIMIT.get()))
 
 
-def search(conditions: Sequence[Truth], timeout: float, options: Z3Options, tactics: Sequence[str]) -> "Found":
-    """Ask z3 for a model outside ``discharge``, with the same limit on CPU time and the same response to Ctrl-C."""
-    return _in_worker(partial(_ask, "z3", conditions, timeout, partial(_ask_z3, options=options, tactics=tactics)))
+def search(solver: z3.Solver, timeout: float) -> "Found":
+    """Query a caller's own solver outside ``discharge``, with the same limit on CPU time and response to Ctrl-C."""
+    return _in_worker(partial(_ask, "z3", (), timeout, lambda _, seconds: _checked(solver, seconds)))
 
 
 def check_in_time(solver: z3.Solver, *assumptions: z3.BoolRef) -> z3.CheckSatResult:
@@ -308,11 +308,15 @@ def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float, procedure:
 def _ask_z3(conditions: Sequence[Truth], timeout: float, options: Z3Options = (), tactics: Sequence[str] = ()) -> Found:
     # On these goals SimpleSolver is several times faster than z3's default tactic.
     solver = z3.Then(*tactics, "smt").solver() if tactics else z3.SimpleSolver()
-    solver.set("timeout", _milliseconds(timeout))
-    solver.set("ctrl_c", False)
     for name, value in options:
         solver.set(name, value)
     solver.add(*map(_term, conditions))
+    return _checked(solver, timeout)
+
+
+def _checked(solver: z3.Solver, timeout: float) -> Found:
+    solver.set("timeout", _milliseconds(timeout))
+    solver.set("ctrl_c", False)
     answer = solver.check()
     if answer == z3.unknown:
         reason = solver.reason_unknown()

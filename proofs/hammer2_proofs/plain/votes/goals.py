@@ -6,6 +6,7 @@ The theorems are the function's own icontract decorators, and those of ``referen
 reference. A precondition is proved too, and not assumed, so it can hide no input. ``prover`` has the mechanics.
 """
 
+import inspect
 from collections.abc import Iterator
 from functools import partial
 from typing import Final
@@ -48,11 +49,12 @@ def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
     yield from vote.postconditions(DECIDE)  # such as a_master_is_the_focus_only_with_a_majority
     yield vote.theorem(TRUSTED, reference.the_trusted_members_are_those_of_the_reference)
     for role in DECIDING_ALONE:
-        yield vote.theorem(DECIDE, lemmas.the_ranking_is_as_specified, is_alone=True, preferred=None, role=role)
-    yield vote.theorem(DECIDE, reference.the_verdict_equals_the_specification, preferred=None)
+        yield vote.theorem(DECIDE, lemmas.the_ranking_is_as_specified, role=role)
+    yield vote.theorem(DECIDE, reference.the_verdict_equals_the_specification)
     yield vote.theorem(DECIDE, reference.a_preferred_slot_wins_as_in_the_reference)
     yield vote.theorem(RESOLVE, reference.the_verdict_is_stored)
-    yield vote.theorem(RESOLVE._replace(arguments=("cluster",)), reference.the_verdict_is_stored, preferred=None)
+    if inspect.signature(port.function(RESOLVE.name)).parameters["preferred"].default is not None:
+        yield vote.theorem(RESOLVE._replace(arguments=("cluster",)), reference.the_verdict_is_stored, preferred=None)
     yield vote.theorem(USABLE, reference.the_usable_members_are_those_of_the_reference)
     yield vote.theorem(REFUSE, reference.a_refusal_ends_the_access)
     yield vote.theorem(HEED_MARKS, reference.a_mark_causes_a_new_vote)

@@ -28,7 +28,8 @@ from hammer2_proofs.engines.interpreter.values import (
     kind_of,
 )
 from hammer2_proofs.plain.folder import Port
-from hammer2_spec.vocabulary import BrefType
+from hammer2_proofs.plain.votes.sizes import Sizes
+from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, PfsType
 
 
 class _Impure(Exception):
@@ -49,9 +50,21 @@ class VoteInterpreter(Interpreter):
     def __init__(self, port: Port, stubs: Mapping[Any, Callable[..., Value]], *, hides_parents: bool) -> None:
         super().__init__(stubs)
         self._port, self._hides_parents = port, hides_parents
+        self.sizes = Sizes({})
         self._impure: set[FunctionType] = set()
         self._results: dict[object, _Call] = {}
         self._has_changed_an_argument = False
+
+    def abstract_sizes(self, roles: Value) -> None:
+        """Name the roles of the nodes, before any size is taken."""
+        is_master = [both(when, self.compare(operator.eq, role, PfsType.MASTER)) for when, role in self.items(roles)]
+        self.sizes = Sizes(dict(enumerate(is_master)))
+
+    def length(self, leaf: Value) -> Value:
+        """The size of a set of slots is an unknown."""
+        if kind_of(leaf) is set and all(type(slot) is int and 0 <= slot < MAXCLUSTER for _, slot in leaf.entries):
+            return Number(self.sizes.of({slot: when for when, slot in self.items(leaf)}))
+        return super().length(leaf)
 
     def _is_argument(self, leaf: Value) -> bool:
         return has_identity(leaf) and id(leaf) not in self._births

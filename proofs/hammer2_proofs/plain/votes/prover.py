@@ -65,7 +65,7 @@ class Prover:
         self._port, self._original = port, original
         self._new_arguments = partial(Arguments, port, slots, names)
         self._arguments = self._new_arguments()
-        self._calls: dict[object, Outcome] = {}
+        self._calls: dict[Subject, Outcome] = {}
 
         # The step `proofs` shows that the reference counts the votes as its specification does.
         specified = hammer2_spec.original.decision.resolve.quorum
@@ -74,12 +74,13 @@ class Prover:
             owners = [reference.owner, *(each.function("structures.owner_of") for each in (port, original))]
             stubs |= dict.fromkeys(owners, VoteInterpreter.owner)
         self._interpreter = VoteInterpreter(port, stubs, hides_parents=hides_parents)
+        if "cluster" in names:
+            self._interpreter.abstract_sizes(self._arguments.pfs.types)
 
         self._valid = valid
         self._is_valid = self._holds(valid, self._arguments.by_name).accepts if valid else TRUE
-        self._hypotheses = [*self._arguments.ranges, self._is_valid]
         self._proved: list[Condition] = []
-        if not solve(self._hypotheses, seconds=60):
+        if not solve([*self._arguments.ranges, self._is_valid], seconds=60):
             raise AssertionError("no arguments are valid")
 
     # The kinds of goals
@@ -96,13 +97,13 @@ class Prover:
         for wanted in preconditions_of(self._original.function(subject.name)):
             claim = Outcome(together.refusals, implies(together.accepts, self._is_valid))
             own, acceptance = self._namesake(function, wanted, preconditions_of), partial(replay.acceptance, self._valid)
-            yield self._goal(subject, own, Kind.STRENGTH, claim, acceptance, self._arguments.ranges)
+            yield self._goal(subject, own, Kind.STRENGTH, claim, acceptance, of_any_call=True)
 
     def postconditions(self, subject: Subject) -> Iterator[Goal]:
         """Yield a goal for each postcondition of a pure function."""
         function = self._function_of(subject)
         self._interpreter.proved_elsewhere.add(function)
-        call = self._call(subject, {})
+        call = self._call(subject)
         self._interpreter.proved_elsewhere.clear()
         names = self._with_a_result(subject, call.value.get("result"))
         for condition in postconditions_of(function):
@@ -123,16 +124,16 @@ class Prover:
             unknown += [replace(each, when=both(each.when, is_broken)) for each in found.refusals]
             claim = Outcome(unknown, -both(found.accepts, is_broken))
             weakness = partial(self._replay(subject).weakness, own, wanted, result)
-            yield self._goal(subject, own, Kind.STRENGTH, claim, weakness, self._hypotheses)
+            yield self._goal(subject, own, Kind.STRENGTH, claim, weakness)
 
-    def theorem(self, subject: Subject, theorem: Function, *, is_alone: bool = False, **fixed: Value) -> Goal:
-        """Return the goal of a theorem with some arguments fixed. With ``is_alone``, it uses no earlier goal."""
-        call = self._call(subject, fixed)
+    def theorem(self, subject: Subject, theorem: Function, **fixed: Value) -> Goal:
+        """Return the goal of a theorem with some arguments fixed."""
+        call = self._call(subject)
         fixed["function"] = self._function_of(subject)
         found = self._holds(theorem, self._arguments.by_name | fixed | call.value) if call.value else Outcome([], TRUE)
         claim = Outcome(call.endings + found.endings, found.value)
         violation = partial(self._replay(subject).violation, theorem, fixed)
-        return self._goal(subject, theorem, Kind.REFERENCE, claim, violation, self._hypotheses if is_alone else None)
+        return self._goal(subject, theorem, Kind.REFERENCE, claim, violation)
 
     # The symbolic runs
 
@@ -161,13 +162,12 @@ class Prover:
         found = self._interpreter.under(TRUE, action)
         return Outcome(self._interpreter.failures, found[0][1] if found else otherwise)
 
-    def _call(self, subject: Subject, fixed: Names) -> Outcome:
+    def _call(self, subject: Subject) -> Outcome:
         """Call a function, or a procedure on arguments of its own. The value has the further names of a theorem."""
         interpreter, function = self._interpreter, self._function_of(subject)
-        key = subject, *[fixed.get(name, name) for name in subject.arguments]
-        if key in self._calls:
-            return self._calls[key]
-        known = (self._new_arguments() if subject.changes else self._arguments).by_name | fixed
+        if subject in self._calls:
+            return self._calls[subject]
+        known = (self._new_arguments() if subject.changes else self._arguments).by_name
         arguments = tuple(known[name] for name in subject.arguments)
 
         def may_change(value: Value, part: str) -> bool:
@@ -181,8 +181,8 @@ class Prover:
             return {"result": arguments if subject.changes else result, "chains_after": known.get("chains")}
 
         with interpreter.procedure() if subject.changes else nullcontext():
-            self._calls[key] = self._outcome(call, {})
-        return self._calls[key]
+            self._calls[subject] = self._outcome(call, {})
+        return self._calls[subject]
 
     def _with_a_result(self, subject: Subject, result: Value) -> Names:
         """Return the names of a postcondition. The call has shown whether a snapshot can fail."""
@@ -211,27 +211,30 @@ class Prover:
         kind: Kind,
         claim: Outcome,
         replay: Callable[[Callable[[], dict[str, Any]]], str],
-        hypotheses: list[Condition] | None = None,
+        *,
+        of_any_call: bool = False,
     ) -> Goal:
-        """Without hypotheses of its own, a goal has the valid arguments and all earlier goals."""
-        function = self._function_of(subject)
+        assumed = TRUE if of_any_call else self._is_valid
+        function, sizes = self._function_of(subject), self._interpreter.sizes
 
         def counterexample(seconds: float) -> str | None:
-            proved = {*self._proved}
-            endings = [each for each in (*claim.endings, Failure(-claim.value, "", 0, "")) if -each.when not in proved]
-            known = [*self._hypotheses, *self._proved] if hypotheses is None else hypotheses
-            model = SOLVE([*known, either(*[each.when for each in endings])], seconds)
-            if model is None:
-                if self._is_valid in known:
-                    self._proved += dict.fromkeys(-each.when for each in endings)
-                return None
+            proved, endings = {*self._proved}, [*claim.endings, Failure(-claim.value, "", 0, "")]
+            endings = [each for each in endings if implies(assumed, -each.when) not in proved]
+            question, model = [*self._arguments.ranges, assumed, either(*[each.when for each in endings])], None
+            # Many goals are quicker without the lemmas, and the others soon have a model.
+            for facts in ([], [*self._proved, *sizes.laws], sizes.definitions):
+                if facts or model is None:
+                    question += facts
+                    if not (model := solve(question, seconds, MOSTLY_BOOLEAN)):
+                        self._proved += dict.fromkeys(implies(assumed, -each.when) for each in endings)
+                        return None
             first = next(place for place, each in enumerate(endings) if model.holds(each.when))
             ending = endings[first]
             if isinstance(ending, Refusal):
                 if self._port.has(ending.file):
                     raise self._port.outside_the_dialect(ending.file, ending.line, ending.cause)
                 raise self._port.unfit(function, f"{function.__name__} does not fit {theorem.__name__}: {ending.cause}")
-            question = [*known, ending.when, *[-each.when for each in endings[:first]]]
+            question += [ending.when, *[-each.when for each in endings[:first]]]
             return replay(partial(self._values, plainest(model, question, self._arguments.wishes)))
 
         code = theorem.__code__
@@ -243,8 +246,3 @@ class Prover:
     def _values(self, model: Model) -> dict[str, Any]:
         seen: dict[int, Value] = {}
         return {name: concrete(value, model, seen) for name, value in self._arguments.by_name.items()}
-
-
-import os
-def SOLVE(c, s):
-    return solve(c, s, eval(os.environ.get("OPT", "MOSTLY_BOOLEAN")), eval(os.environ.get("TAC", "()")))
