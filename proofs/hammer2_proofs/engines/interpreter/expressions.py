@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Final, TypeAlias
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either
+from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either, given
 from hammer2_proofs.engines.interpreter.classes import is_constant
 from hammer2_proofs.engines.interpreter.objects import Objects
 from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Refusal
@@ -200,7 +200,8 @@ class Expressions(Objects):
 
     def _bind_here(self, name: str, value: Value) -> None:
         """Bind a name within an expression, which not all runs of its statement need evaluate."""
-        self.frame.names[name] = choose(self.frame.live, value, self.frame.names[name])
+        frame = self.frame
+        frame.names[name] = choose(given(frame.began, frame.live), value, frame.names[name])
 
     # Calls
 

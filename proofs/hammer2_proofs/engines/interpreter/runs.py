@@ -52,6 +52,8 @@ class Frame:
     names: dict[str, Value] = field(default_factory=dict)
     entered: Condition = TRUE
     live: Condition = TRUE
+    began: Condition = TRUE
+    """``live`` at the start of the present statement, or of its present test."""
     returned: Items = field(default_factory=list)
     broken: Items = field(default_factory=list)
     """The runs that have left the innermost loop, with their variables."""

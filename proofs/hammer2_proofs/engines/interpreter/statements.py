@@ -46,7 +46,7 @@ class Statements(Expressions):
                 frame.live = FALSE
                 return
             self.spend(1)
-            frame.line = statement.lineno
+            frame.line, frame.began = statement.lineno, frame.live
             self.visited.append((frame.file, frame.line, self.path))
             try:
                 self._statement(statement)
@@ -168,6 +168,7 @@ class Statements(Expressions):
             return self.refuse("this pattern")
 
         if cases:
+            self.frame.began = self.frame.live
             holds = fits(cases[0].pattern)
             if cases[0].guard:
                 holds = self.provided(holds, self.test, cases[0].guard)
@@ -196,6 +197,7 @@ class Statements(Expressions):
     def _while(self, node: ast.While, ended: Items) -> None:
         frame = self.frame
         for _ in range(limits.ROUNDS + 1):
+            frame.began = frame.live
             holds = self.test(node.test)
             ended.append((both(frame.live, -holds), dict(frame.names)))
             frame.live = both(frame.live, holds)
@@ -225,12 +227,13 @@ class Statements(Expressions):
 
     def _one_round(self, node: ast.For, item: Value, unset: dict[str, Unusable]) -> None:
         self.frame.names |= unset
+        self.frame.began = self.frame.live
         self.assign(node.target, item)
         self._round(node.body)
 
     def _rounds(self, node: ast.For, items: Items, unset: dict[str, Unusable]) -> None:
         for when, item in items:
-            self.spend(1)
+            self.spend(10)
             self._branch(when, partial(self._one_round, node, item, unset), lambda: None)
 
     def _accumulate_in_any_order(self, node: ast.For, items: Items) -> None:

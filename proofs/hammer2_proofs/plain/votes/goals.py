@@ -49,8 +49,8 @@ def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
     yield from vote.postconditions(DECIDE)  # such as a_master_is_the_focus_only_with_a_majority
     yield vote.theorem(TRUSTED, reference.the_trusted_members_are_those_of_the_reference)
     for role in DECIDING_ALONE:
-        yield vote.theorem(DECIDE, lemmas.the_ranking_is_as_specified, role=role)
-    yield vote.theorem(DECIDE, reference.the_verdict_equals_the_specification)
+        yield vote.theorem(DECIDE, lemmas.the_ranking_is_as_specified, preferred=None, role=role)
+    yield vote.theorem(DECIDE, reference.the_verdict_equals_the_specification, preferred=None)
     yield vote.theorem(DECIDE, reference.a_preferred_slot_wins_as_in_the_reference)
     yield vote.theorem(RESOLVE, reference.the_verdict_is_stored)
     if inspect.signature(port.function(RESOLVE.name)).parameters["preferred"].default is not None:

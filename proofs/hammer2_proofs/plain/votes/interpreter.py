@@ -108,12 +108,9 @@ class VoteInterpreter(Interpreter):
         self._results, self._has_changed_an_argument = results, False
 
     def run(self, function: FunctionType, names: dict[str, Value]) -> Value:
-        """Run a call for each slot that an argument can be, and only once if it is pure."""
+        """Run a pure call only once."""
         if function in self._impure:
             return super().run(function, names)
-        for name, value in names.items():
-            if isinstance(value, Choice) and SPLIT(function, name, value):
-                return self.each(lambda leaf, name=name: self.run(function, names | {name: leaf}), value)
         keys = [self._key_of(tuple(value.entries) if self._is_new_set(value) else value) for value in names.values()]
         key = None if None in keys or self._has_changed_an_argument else (function, *map(kind_of, names.values()), *keys)
         try:
@@ -159,13 +156,3 @@ class VoteInterpreter(Interpreter):
             return None
         keys = [*map(self._key_of, value if isinstance(value, tuple) else value.options)]
         return None if None in keys else (type(value), *keys)
-
-
-import os
-def SPLIT(function, name, value):
-    mode = os.environ.get("SPLIT", "1")
-    ok = all(leaf is None or type(leaf) is int for _, leaf in value.options)
-    if mode == "0": return False
-    if mode == "1": return ok and function.__name__ in ("tid_at", "error_of", "role_of", "outranks")
-    if mode == "2": return ok and name not in ("preferred", "wanted")
-    return ok

@@ -43,10 +43,10 @@ ON_THE_QUORUM = (
 )
 
 
-def the_ranking_is_as_specified(cluster: Any, preferred: int | None, role: int, result: Any) -> Equal:
-    """Among members that decide alone, and without a preferred one, the focus is that of the specification."""
+def the_ranking_is_as_specified(cluster: Any, role: int, result: Any) -> Equal:
+    """Among members that decide alone, the focus is the slot that the specification chooses."""
     slots, nmasters = as_view(cluster)
     for first in DECIDING_ALONE:
         if members(slots, nmasters, first):
-            return result.focus, specified(cluster).focus if first == role and preferred is None else result.focus
+            return result.focus, specified(cluster).focus if first == role else result.focus
     return result.focus, result.focus

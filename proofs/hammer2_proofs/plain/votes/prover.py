@@ -65,7 +65,8 @@ class Prover:
         self._port, self._original = port, original
         self._new_arguments = partial(Arguments, port, slots, names)
         self._arguments = self._new_arguments()
-        self._calls: dict[Subject, Outcome] = {}
+        self._calls: dict[object, Outcome] = {}
+        self._with_postconditions: set[Subject] = set()
 
         # The step `proofs` shows that the reference counts the votes as its specification does.
         specified = hammer2_spec.original.decision.resolve.quorum
@@ -102,9 +103,8 @@ class Prover:
     def postconditions(self, subject: Subject) -> Iterator[Goal]:
         """Yield a goal for each postcondition of a pure function."""
         function = self._function_of(subject)
-        self._interpreter.proved_elsewhere.add(function)
-        call = self._call(subject)
-        self._interpreter.proved_elsewhere.clear()
+        self._with_postconditions.add(subject)
+        call = self._call(subject, {})
         names = self._with_a_result(subject, call.value.get("result"))
         for condition in postconditions_of(function):
             found = self._holds(condition, names)
@@ -128,7 +128,7 @@ class Prover:
 
     def theorem(self, subject: Subject, theorem: Function, **fixed: Value) -> Goal:
         """Return the goal of a theorem with some arguments fixed."""
-        call = self._call(subject)
+        call = self._call(subject, fixed)
         fixed["function"] = self._function_of(subject)
         found = self._holds(theorem, self._arguments.by_name | fixed | call.value) if call.value else Outcome([], TRUE)
         claim = Outcome(call.endings + found.endings, found.value)
@@ -162,12 +162,13 @@ class Prover:
         found = self._interpreter.under(TRUE, action)
         return Outcome(self._interpreter.failures, found[0][1] if found else otherwise)
 
-    def _call(self, subject: Subject) -> Outcome:
+    def _call(self, subject: Subject, fixed: Names) -> Outcome:
         """Call a function, or a procedure on arguments of its own. The value has the further names of a theorem."""
         interpreter, function = self._interpreter, self._function_of(subject)
-        if subject in self._calls:
-            return self._calls[subject]
-        known = (self._new_arguments() if subject.changes else self._arguments).by_name
+        key = subject, *[fixed.get(name, name) for name in subject.arguments]
+        if key in self._calls:
+            return self._calls[key]
+        known = (self._new_arguments() if subject.changes else self._arguments).by_name | fixed
         arguments = tuple(known[name] for name in subject.arguments)
 
         def may_change(value: Value, part: str) -> bool:
@@ -180,9 +181,12 @@ class Prover:
                 result = interpreter.call(function, *arguments)
             return {"result": arguments if subject.changes else result, "chains_after": known.get("chains")}
 
+        # The postconditions are goals of their own. An inner call may have other arguments, so it must show them again.
+        interpreter.proved_elsewhere = {function} if subject in self._with_postconditions else set()
         with interpreter.procedure() if subject.changes else nullcontext():
-            self._calls[subject] = self._outcome(call, {})
-        return self._calls[subject]
+            self._calls[key] = self._outcome(call, {})
+        interpreter.proved_elsewhere = set()
+        return self._calls[key]
 
     def _with_a_result(self, subject: Subject, result: Value) -> Names:
         """Return the names of a postcondition. The call has shown whether a snapshot can fail."""

@@ -141,9 +141,9 @@ def the_trusted_members_are_those_of_the_reference(cluster: Any, result: set[int
     return result, trusted(slots, nmasters, REPAIRED)
 
 
-def the_verdict_equals_the_specification(cluster: Any, preferred: int | None, result: Any) -> Equal:
+def the_verdict_equals_the_specification(cluster: Any, result: Any) -> Equal:
     """Without a preferred slot, the focus, error and flags are those of the specified resolve with all repairs."""
-    return vote_in(result), vote_in(specified(cluster) if preferred is None else result)
+    return vote_in(result), vote_in(specified(cluster))
 
 
 def a_preferred_slot_wins_as_in_the_reference(cluster: Any, preferred: int | None, result: Any) -> Equal:
