@@ -14,7 +14,7 @@ import click
 from hammer2_proofs import plain
 
 PACKAGE: Final = "hammer2_plain"
-CHECKS: Final = ("sequences", "threads")
+CHECKS: Final = ("sequences", "threads", "induction")
 """The packages beside this file that import the port, and so must be imported anew for a copy."""
 
 

@@ -17,6 +17,8 @@ class Kind(Enum):
     """A theorem or lemma that ties the port to the reference."""
     STRENGTH = "strength"
     """A decorator of a copy is no weaker than the original's."""
+    INDUCTION = "induction"
+    """A step keeps the theorem on sequences of calls, and its invariant."""
 
 
 class Goal(NamedTuple):
@@ -65,6 +67,8 @@ class Answer:
     def explanation(self) -> list[str]:
         """The statement of the theorem, and the counterexample or the reason why there is none."""
         lines = [self.statement, *self.detail.splitlines()]
-        if self.status is Status.REFUTED:
+        if self.status is Status.REFUTED and self.kind is Kind.INDUCTION:
+            lines.insert(1, "z3 found a counterexample, and Python has executed this program, which breaks the rule:")
+        elif self.status is Status.REFUTED:
             lines.insert(1, "z3 found this counterexample, and Python has executed it:")
         return [f"    {line}" for line in lines if line]

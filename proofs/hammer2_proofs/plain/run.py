@@ -3,27 +3,54 @@
 import ast
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
-from typing import Final
+from importlib import import_module
+from typing import Final, NamedTuple
 
 import click
 
 from hammer2_proofs.engines.interpreter.circuit import Undecided, scope
 from hammer2_proofs.engines.interpreter.limits import Refused
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Answer, Goal, Kind
+from hammer2_proofs.plain.sequences.theorem import AT_ANY_TIME, WITH_A_LOCK, WITHOUT_A_LOCK
 from hammer2_proofs.plain.votes import goals as votes
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
+from hammer2_proofs.support.workers import in_workers
 
 FEW_SLOTS: Final = 4
 """Most mistakes show here, within seconds."""
+FEW_NODES: Final = 3
+"""The same for the induction."""
 QUERY_SECONDS: Final = 120
 """The CPU time for one query."""
 STATUS: Final = {Status.PROVED: ExitStatus.AGREE, Status.REFUTED: ExitStatus.DIFFER}
+
+
+STEPS: Final = ("start", *WITHOUT_A_LOCK, *WITH_A_LOCK, *AT_ANY_TIME)
+THEOREM: Final = "the theorem on sequences of calls"
+PLACE: Final = "hammer2_proofs/plain/sequences/theorem.py"
+
+
+class Case(NamedTuple):
+    """One goal of the induction."""
+
+    slots: int
+    family: str
+    step: str
+
+
+def cases_for(sizes: Iterable[int]) -> list[Case]:
+    """Return the goals of the induction for each of these numbers of nodes."""
+    return [Case(slots, family, step) for slots in sizes for family in ("hard", "soft") for step in STEPS]
 
 
 @dataclass
@@ -33,7 +60,8 @@ class Proof:
     folder: Path
     timeout: float = QUERY_SECONDS
     answers: list[Answer] = field(default_factory=list)
-    _covered: set[tuple[str, int]] = field(default_factory=set)
+    covered: set[tuple[str, int]] = field(default_factory=set)
+    """The file and the line of each statement that a goal has run."""
 
     def __post_init__(self) -> None:
         if sys.flags.optimize:
@@ -52,7 +80,7 @@ class Proof:
                     self.answers.append(answer := self._answer(goal, slots))
                     if answer.status is not Status.PROVED:
                         return STATUS.get(answer.status, ExitStatus.UNDECIDED)
-                    self._covered |= {(file, line) for file, line, _ in goal.visited}
+                    self.covered |= {(file, line) for file, line, _ in goal.visited}
             except Refused as refused:
                 raise self._port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
         return ExitStatus.AGREE
@@ -71,15 +99,56 @@ class Proof:
         seconds = time.process_time() - started
         return Answer(goal.function, goal.theorem, goal.statement, goal.place, goal.kind, slots, status, seconds, detail)
 
+    def run_induction(self, cases: list[Case], announce: Callable[[str], object] = lambda _: None) -> ExitStatus:
+        """Prove goals of the induction on all cores. They rest on the contracts that ``run`` proves. Raises Unfit."""
+        with closing(in_workers(self._induct_or_cause, cases, None)) as results:
+            for case in cases:
+                announce(f"{case.step}, on {counted(case.slots, f'{case.family} node')}")
+                result = next(results)
+                if isinstance(result, str):
+                    raise click.ClickException(result)
+                if status := self.record(*result):
+                    return status
+        return ExitStatus.AGREE
+
+    def record(self, answer: Answer, covered: set[tuple[str, int]]) -> ExitStatus:
+        """Add the result of a goal, and return its status."""
+        self.answers.append(answer)
+        self.covered |= covered
+        return STATUS.get(answer.status, ExitStatus.UNDECIDED)
+
+    def _induct_or_cause(self, case: Case) -> tuple[Answer, set[tuple[str, int]]] | str:
+        try:
+            return self.induct(case)
+        except click.ClickException as error:
+            return error.message
+
+    def induct(self, case: Case) -> tuple[Answer, set[tuple[str, int]]]:
+        """Return the answer to a goal of the induction, and the lines that it covers. Raises Unfit."""
+        port = self._port
+        statement = f"This is the step {case.step}, on {counted(case.slots, f'{case.family} node')}."
+        with port.imported(), scope():
+            try:
+                module = import_module(f"{__package__}.induction.proof")  # only now, so that it sees the copy
+                induction = module.Induction(case.slots, case.family, port)
+                prove = partial(induction.prove, case.step)
+                answer = self._answer(Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, prove, ()), case.slots)
+            except Refused as refused:
+                raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
+            except ImportError as error:
+                raise Unfit(port.package, 1, f"the theorem cannot use this copy: {error}") from None
+            return answer, {(file, line) for file, line, _ in induction.interpreter.visited}
+
     def theorems(self, slots: int) -> list[Answer]:
-        """Return the answers on the code itself for one number of slots."""
-        return [answer for answer in self.answers if answer.slots == slots and answer.kind is not Kind.STRENGTH]
+        """Return the answers on the votes and the marks for one number of slots."""
+        others = Kind.STRENGTH, Kind.INDUCTION
+        return [answer for answer in self.answers if answer.slots == slots and answer.kind not in others]
 
     def not_proved(self) -> Iterator[str]:
         """After a pass, name each file that no goal covers, and the other functions that none covers."""
         for file, tree in self._port.trees.items():
             functions = [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and _has_code(node)]
-            left = [node.name for node in functions if (str(file.absolute()), node.body[0].lineno) not in self._covered]
+            left = [node.name for node in functions if (str(file.absolute()), node.body[0].lineno) not in self.covered]
             if left:
                 yield file.name if len(left) == len(functions) else f"{file.name} ({', '.join(left)})"
 

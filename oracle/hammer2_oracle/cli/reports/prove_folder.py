@@ -3,19 +3,20 @@
 import json
 import time
 from collections import Counter
+from collections.abc import Iterator
 from pathlib import Path
 from textwrap import wrap
 from typing import Any, Final
 
 import click
 
-from hammer2_cluster.core.program import from_here, pasted, python, quoted
+from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.goal import Answer, Kind
-from hammer2_proofs.plain.run import FEW_SLOTS, QUERY_SECONDS, Proof
+from hammer2_proofs.plain.run import FEW_NODES, FEW_SLOTS, QUERY_SECONDS, Case, Proof, cases_for
 from hammer2_proofs.plain.votes.arguments import ANCESTORS
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -23,6 +24,10 @@ from hammer2_spec.original.semantics import REPAIRED, listed
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 WIDTH: Final = 100
+SUMMARY: Final = (
+    "in any order of lock, modify, failure, flush, resync and restart, with one client and one file: a read returns the "
+    "last write, no flushed write is lost, and a call succeeds exactly if a quorum is sound"
+)
 
 
 def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool, verbose: bool) -> ExitStatus:
@@ -33,11 +38,16 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
     status, proved_slots = ExitStatus.AGREE, 0
     try:
         with progress_display("proving") as update:
-            for size in sorted({min(FEW_SLOTS, most), most}):
-                status = proof.run(size, lambda text: update(text=text))
+
+            def announce(text: str) -> None:
+                update(text=text)
+
+            for size, cases in _stages(most):
+                status = proof.run(size, announce) if cases is None else proof.run_induction(cases, announce)
                 if status is not ExitStatus.AGREE:
                     break
-                proved_slots = size
+                if cases is not None:
+                    proved_slots = size
     except KeyboardInterrupt:
         raise KeyboardInterrupt(
             f"proved for up to {proved_slots} slots" if proved_slots else "nothing is proved"
@@ -45,7 +55,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
 
     restrictions = [Restriction(f"only up to {counted(most, 'slot')}", f"--slots {most}")] * (most < MAXCLUSTER)
     not_proved = None if status else [*proof.not_proved()]
-    seconds = time.process_time() - started
+    seconds = time.process_time() - started + sum(each.seconds for each in proof.answers if each.kind is Kind.INDUCTION)
     if as_json:
         report = {"source": str(folder), "semantics": listed(REPAIRED), "slots": most, "status": status}
         results = {"results": [*map(_as_json, proof.answers)], "not_proved": not_proved}
@@ -73,15 +83,30 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         return status
     theorems = proof.theorems(most)
     _show_functions(screen, theorems)
+    for line in wrap(f"proved    {SUMMARY}", WIDTH, subsequent_indent=" " * 10):
+        screen.line(line)
     if not_proved:
-        for line in wrap(f"No proof covers this code: {', '.join(not_proved)}", WIDTH, subsequent_indent="    "):
+        for line in wrap(f"Only tested, and not proved: {', '.join(not_proved)}", WIDTH, subsequent_indent="    "):
             screen.line(line)
-        step = [python(), "-m", "hammer2_oracle.selfcheck.verify.plain_port", from_here(str(folder))]
-        screen.line(f"Test it with: {' '.join(map(quoted, step))}")
-    verdict = f"{len(theorems)} theorems proved for up to {counted(most, 'node')}, on voting and on marking stale nodes"
-    verdict += f", with all repairs, {seconds:.0f} CPU-seconds"
+        screen.line(f"Test it with: {pasted('test', from_here(str(folder)))}, and with conform")
+    verdict = f"the theorem on sequences of calls, and {len(theorems)} on votes and marks, are proved"
+    verdict += f" for up to {counted(most, 'node')}, in {seconds:.0f} CPU-seconds"
     screen.line("; ".join([verdict, *map(str, restrictions)]), "bold green")
     return status
+
+
+def _stages(most: int) -> Iterator[tuple[int, list[Case] | None]]:
+    """Yield a number of slots with the cases of the induction, or with None for the votes.
+
+    A mistake that needs many nodes usually shows on the most, so those come before the sizes in between.
+    """
+    few = min(FEW_NODES, most)
+    yield min(FEW_SLOTS, most), None
+    yield few, cases_for(range(1, few + 1))
+    if most > FEW_SLOTS:
+        yield most, None
+    if most > few:
+        yield most, cases_for([most, *range(few + 1, most)])
 
 
 def _show_functions(screen: Screen, theorems: list[Answer]) -> None:

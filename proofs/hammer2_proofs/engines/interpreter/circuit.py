@@ -146,9 +146,12 @@ class Model:
         return known[abs(condition)] == (condition > 0)
 
 
-def _solver_for(conditions: list[Condition], options: Z3Options) -> z3.Solver:
-    """Give z3 clauses, with a variable for each gate. On nested terms it is several times slower."""
-    numbers = _missing(conditions, ())
+def _solver_for(conditions: list[Condition], options: Z3Options, later: Iterable[Condition] = ()) -> z3.Solver:
+    """Give z3 clauses, with a variable for each gate. On nested terms it is several times slower.
+
+    The ``later`` conditions get their variables too, but are not asserted.
+    """
+    numbers = _missing([*conditions, *later], ())
     clauses: list[Iterable[Condition]] = [[each] for each in conditions]
     for gate in filter(_inputs.__contains__, numbers):
         clauses += [(-gate, each) for each in _inputs[gate]]
@@ -170,6 +173,23 @@ def solve(conditions: Iterable[Condition], seconds: float, options: Z3Options = 
     if isinstance(found, str):
         raise Undecided(found)
     return None if found is None else Model(found)
+
+
+def first_possible(
+    known: list[Condition], cases: list[Condition], seconds: float, options: Z3Options = (("relevancy", 0),)
+) -> int | None:
+    """Return the position of the first case that can hold, or None. Each query builds on the earlier ones."""
+    solver = _solver_for(known, options, cases)
+    for position, case in enumerate(cases):
+        gate = z3.Bool(f"gate{abs(case)}")
+        literal = gate if case > 0 else z3.Not(gate)
+        found = search(solver, seconds, literal)
+        if isinstance(found, str):
+            raise Undecided(found)
+        if found is not None:
+            return position
+        solver.add(z3.Not(literal))
+    return None
 
 
 def plainest(model: Model, conditions: Iterable[Condition], wishes: Sequence[Condition]) -> Model:

@@ -242,9 +242,9 @@ def find_model(conditions: Sequence[Truth]) -> "Found":
     return _ask("z3", conditions, min(TIMEOUT_SECONDS, _LIMIT.get()))
 
 
-def search(solver: z3.Solver, timeout: float) -> "Found":
+def search(solver: z3.Solver, timeout: float, *assumptions: z3.BoolRef) -> "Found":
     """Query a caller's own solver outside ``discharge``, with the same limit on CPU time and response to Ctrl-C."""
-    return _in_worker(partial(_ask, "z3", (), timeout, lambda _, seconds: _checked(solver, seconds)))
+    return _in_worker(partial(_ask, "z3", (), timeout, lambda _, seconds: _checked(solver, seconds, *assumptions)))
 
 
 def check_in_time(solver: z3.Solver, *assumptions: z3.BoolRef) -> z3.CheckSatResult:
@@ -314,10 +314,10 @@ def _ask_z3(conditions: Sequence[Truth], timeout: float, options: Z3Options = ()
     return _checked(solver, timeout)
 
 
-def _checked(solver: z3.Solver, timeout: float) -> Found:
+def _checked(solver: z3.Solver, timeout: float, *assumptions: z3.BoolRef) -> Found:
     solver.set("timeout", _milliseconds(timeout))
     solver.set("ctrl_c", False)
-    answer = solver.check()
+    answer = solver.check(*assumptions)
     if answer == z3.unknown:
         reason = solver.reason_unknown()
         return f"no answer within {timeout:g} s" if reason == "canceled" else f"gave up: {reason}"

@@ -1,80 +1,96 @@
-"""The induction: the start has the invariant, and so has every state that one step makes of a state that has it."""
+"""The induction: the start has the invariant, and so has every state that one step makes of a state that has it.
+
+The interpreter turns the text of a step into conditions for all its *endings*: assertions, exceptions, contracts and
+refusals. z3 excludes them one by one, in the order of the program.
+"""
 
 import inspect
-from collections.abc import Iterator
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from hammer2_plain import marks, vote
-from hammer2_proofs.engines.interpreter.circuit import TRUE, Condition, Model, Undecided, either, solve
-from hammer2_proofs.engines.interpreter.interpreter import Interpreter
+from hammer2_proofs.engines.interpreter.circuit import TRUE, Condition, Undecided, either, first_possible, solve
 from hammer2_proofs.engines.interpreter.runs import Ending, Refusal
 from hammer2_proofs.engines.interpreter.shape import misfits
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import Value, adopted, any_of, boolean, is_prefix, options
-from hammer2_proofs.plain.induction.quorums import lemmas
-from hammer2_proofs.plain.induction.states import FILE_TYPES, Family, any_content, any_start, any_state
+from hammer2_proofs.engines.interpreter.values import Value, adopted, any_of, boolean, options
+from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.plain.induction.counterexample import Chance, Counterexample
+from hammer2_proofs.plain.induction.quorums import Counting, a_lemma_fails
+from hammer2_proofs.plain.induction.states import FILE_TYPES, Family, Template
 from hammer2_proofs.plain.sequences.invariant import check_invariant
 from hammer2_proofs.plain.sequences.nodes import Nodes
-from hammer2_proofs.plain.sequences.theorem import AT_ANY_TIME, WITH_A_LOCK, WITHOUT_A_LOCK, Client
+from hammer2_proofs.plain.sequences.theorem import WITH_A_LOCK, WITHOUT_A_LOCK, Client
 
-STEPS: Final = (*AT_ANY_TIME, *WITHOUT_A_LOCK, *WITH_A_LOCK)
-
-
-class Chance(NamedTuple):
-    """A call of ``Nodes.happens``."""
-
-    path: Condition
-    answer: Condition
-    fault: Value
-    slot: Value
+START: Final = "start"
+OPTIONS: Final = (("relevancy", 0), ("arith.solver", 2))
+"""The older solver for arithmetic is the quicker one on these queries, which only compare numbers."""
 
 
-class Counting(Interpreter):
-    """Notes the sets of slots whose size it takes."""
+class Induction:
+    """The proof for so many nodes of one family."""
 
-    def __init__(self, stubs: Any, slots: int) -> None:
-        super().__init__(stubs)
-        self.slots = slots
-        self.counted: dict[bool, dict[tuple[Condition, ...], None]] = {True: {}, False: {}}
-
-    def _count(self, conditions: list[Condition]) -> Value:
-        if len(conditions) == self.slots and not is_prefix(conditions):
-            self.counted['hammer2_proofs' in self.frame.file][tuple(conditions)] = None
-        return super()._count(conditions)
-
-
-class Step:
-    """One step from any state that has the invariant, with any arguments and any faults."""
-
-    def __init__(self, name: str, family: Family, slots: int) -> None:
-        self.name = name
-        self.unknowns = Unknowns()
-        self.before, assumed = any_state(Unknowns(), family, slots), any_state(Unknowns(), family, slots)
-        after = any_state(self.unknowns, family, slots)
-        known = {
-            "node": self.unknowns.one_of(*range(slots)),
-            "content": any_content(self.unknowns),
-            "epoch": self.unknowns.number(),
-        }
-        step = getattr(Client, name)
-        self.arguments = [known[parameter] for parameter in [*inspect.signature(step).parameters][1:]]
-        self.chances: list[Chance] = []
+    def __init__(self, slots: int, family: str, port: Port) -> None:
+        self._family, self._slots, self._port = Family[family.upper()], slots, port
+        self._seconds = 0.0
+        self._template = self._new_template()
+        self._chances: list[Chance] = []
         self.interpreter = Counting({Nodes.happens: self._happens}, slots)
-        self.interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}
+        self.interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}  # their bodies run here too
+
+    def prove(self, name: str, seconds: float) -> str | None:
+        """Prove the start or a step. Return None, or a program that breaks the theorem. Raises Undecided."""
+        self._seconds = seconds
+        if name != START:
+            return self._prove_step(name)
+        if solve([a_lemma_fails(self._slots)], self._seconds):
+            raise AssertionError("a lemma on quorums is false")
+        for file_type in FILE_TYPES:
+            self._prove_start(file_type)
+        return None
+
+    def _prove_start(self, file_type: int) -> None:
+        template = self._new_template()
+        client = adopted(template.any_start(file_type), {})
+        endings = self._endings(check_invariant, client) + misfits(self._template.any_state(), client, "client")
+        if found := self._first([either(*template.masters)], endings):
+            raise Undecided(f"the start lacks the invariant: {found.cause}")
+
+    def _prove_step(self, name: str) -> str | None:
+        step, template = getattr(Client, name), self._template
+        before, assumed, after = (each.any_state() for each in (self._new_template(), self._new_template(), template))
+        arguments = [template.any_argument(parameter) for parameter in [*inspect.signature(step).parameters][1:]]
 
         is_locked = any_of([(when, file) for when, file in options(assumed.file) if file is not None])
-        self.hypotheses = [TRUE if name in AT_ANY_TIME else is_locked if name in WITH_A_LOCK else -is_locked]
-        self.assumed = self._endings(check_invariant, assumed)
-        self.of_the_step = self._endings(step, after, *self.arguments) + self._endings(Client.check, after)
-        self.of_the_invariant = self._endings(check_invariant, after)
-        self.of_the_shape = misfits(self.before, after, "client")
-        masters = [options(role)[0][0] for _, role in assumed.nodes.pfs.types.entries]
-        c=self.interpreter.counted; print(len(c[True]),len(c[False]))
-        self.laws = [*lemmas([*c[True]], [*c[False]], masters)]
+        known = [is_locked if name in WITH_A_LOCK else -is_locked if name in WITHOUT_A_LOCK else TRUE]
+        for ending in self._endings(check_invariant, assumed):
+            if isinstance(ending, Refusal):  # it must not exclude a state, as an assertion does
+                self._first(known, [ending])
+            known.append(-ending.when)
+        if not solve(known, self._seconds, OPTIONS):
+            raise AssertionError("no state has the invariant")
 
-    def _happens(self, interpreter: Interpreter, _nodes: Value, fault: Value, slot: Value) -> Value:
-        self.chances.append(Chance(interpreter.path, self.unknowns.bit(), fault, slot))
-        return boolean(self.chances[-1].answer)
+        endings = self._endings(step, after, *arguments) + self._endings(check_invariant, after)
+        endings += misfits(before, after, "client")
+        known += self.interpreter.lemmas(template.masters)
+        found = self._first(known, endings)
+        if found is None:
+            return None
+        known += [*(-ending.when for ending in endings[: endings.index(found)]), found.when]
+        return Counterexample(name, template, before, arguments, self._chances, found).report(known, self._seconds)
+
+    def _first(self, known: list[Condition], endings: list[Ending]) -> Ending | None:
+        """Return the first ending that a run can have. Raises Unfit if that is a refusal."""
+        position = first_possible(known, [ending.when for ending in endings], self._seconds, OPTIONS)
+        if position is not None and isinstance(endings[position], Refusal):
+            refusal = endings[position]
+            raise self._port.outside_the_dialect(refusal.file, refusal.line, refusal.cause)
+        return None if position is None else endings[position]
+
+    def _new_template(self) -> Template:
+        return Template(self._family, self._slots)
+
+    def _happens(self, interpreter: Counting, _nodes: Value, fault: Value, slot: Value) -> Value:
+        self._chances.append(Chance(interpreter.path, self._template.bit(), fault, slot))
+        return boolean(self._chances[-1].answer)
 
     def _endings(self, function: Any, *arguments: Value) -> list[Ending]:
         self.interpreter.failures = []

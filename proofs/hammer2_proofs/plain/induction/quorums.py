@@ -3,13 +3,15 @@
 A set is one condition for each slot. The lemmas hold for any conditions, so adding them excludes no run.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import combinations, product
-from typing import Final, TypeAlias
+from typing import Any, TypeAlias
 
 from hammer2_proofs.engines.interpreter.circuit import Condition, both, either, implies
+from hammer2_proofs.engines.interpreter.interpreter import Interpreter
 from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import at_least
+from hammer2_proofs.engines.interpreter.values import Value, at_least, kind_of
+from hammer2_proofs.plain.sequences import theorem
 
 Slots: TypeAlias = Sequence[Condition]
 
@@ -27,26 +29,39 @@ def a_part_is_no_larger(part: Slots, whole: Slots) -> Condition:
 def large_parts_meet(one: Slots, other: Slots, masters: Slots) -> Condition:
     """Return the lemma that two sets of masters which are together larger than all have a common element."""
     mine, theirs, all_sizes = at_least(one), at_least(other), at_least(masters)
-    fit = [implies(both(mine[i], theirs[j]), all_sizes[min(i + j, len(masters) + 1)]) for i, j in _sizes(len(masters))]
+    sizes = product(range(1, len(masters) + 1), repeat=2)
+    fit = [implies(both(mine[i], theirs[j]), all_sizes[min(i + j, len(masters) + 1)]) for i, j in sizes]
     are_apart = both(is_part(one, masters), is_part(other, masters), -either(*map(both, one, other)))
     return implies(are_apart, both(*fit))
 
 
-def _sizes(slots: int) -> Iterator[tuple[int, int]]:
-    return product(range(1, slots + 1), repeat=2)
+class Counting(Interpreter):
+    """An interpreter that notes the sets of slots whose size it takes."""
 
+    def __init__(self, stubs: Mapping[Any, Callable[..., Value]], slots: int) -> None:
+        super().__init__(stubs)
+        self._slots = slots
+        self._of_the_theorem: dict[Slots, None] = {}
+        self._of_the_port: dict[Slots, None] = {}
 
-def lemmas(of_the_theorem: list[Slots], of_the_port: list[Slots], masters: Slots) -> Iterator[Condition]:
-    """Relate the sets that the theorem has counted to each other, and to those that the port has counted."""
-    for one, other in combinations(of_the_theorem, 2):
-        yield large_parts_meet(one, other, masters)
-    for one, other in [*combinations(of_the_theorem, 2), *product(of_the_theorem, of_the_port)]:
-        yield a_part_is_no_larger(one, other)
-        yield a_part_is_no_larger(other, one)
+    def length(self, leaf: Value) -> Value:
+        """Return ``len(leaf)``."""
+        if kind_of(leaf) in (set, dict) and len(leaf.entries) == self._slots:
+            counted = self._of_the_theorem if self.frame.file == theorem.__file__ else self._of_the_port
+            counted[tuple(when for when, _ in leaf.entries)] = None
+        return super().length(leaf)
+
+    def lemmas(self, masters: Slots) -> Iterator[Condition]:
+        """Relate the sets that the theorem has counted to each other, and to those that the port has counted."""
+        pairs = [*combinations(self._of_the_theorem, 2)]
+        for one, other in pairs:
+            yield large_parts_meet(one, other, masters)
+        for one, other in [*pairs, *product(self._of_the_theorem, self._of_the_port)]:
+            yield both(a_part_is_no_larger(one, other), a_part_is_no_larger(other, one))
 
 
 def a_lemma_fails(slots: int) -> Condition:
     """Return the condition that a lemma is false of any three sets. The proof shows that it cannot hold."""
     unknowns = Unknowns()
     one, other, masters = ([unknowns.bit() for _ in range(slots)] for _ in range(3))
-    return -both(*lemmas([one, other], [], masters))
+    return -both(a_part_is_no_larger(one, other), large_parts_meet(one, other, masters))

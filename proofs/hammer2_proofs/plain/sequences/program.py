@@ -1,5 +1,6 @@
 """Programs: steps of the theorem with planned faults. The machine, the search and z3 all report a failure as one."""
 
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
@@ -66,6 +67,8 @@ class Run:
     nodes_class: type[PlannedNodes] = PlannedNodes
 
     def __init__(self, roles: str = "MMM", file_type: str = "DATA", nmasters: int | None = None) -> None:
+        if sys.flags.optimize:
+            raise RuntimeError("PYTHONOPTIMIZE or -O removes the assertions of the theorem")
         self.nodes = self.nodes_class([ROLES[letter] for letter in roles], BrefType[file_type])
         if nmasters is not None:
             self.nodes.pfs.nmasters = nmasters
@@ -73,12 +76,12 @@ class Run:
 
     def allows(self, name: str) -> bool:
         """Return whether a step can be taken now."""
-        return name not in (WITH_A_LOCK if self.client.file is None else WITHOUT_A_LOCK)
+        return name not in (WITH_A_LOCK if self.client.file is None else (*WITHOUT_A_LOCK, "restart"))
 
     def take(self, name: str, *arguments: Any, faults: Plan = ()) -> None:
         """Take a step of the theorem, and check it. A write without an argument takes the next content.
 
-        There are two more steps. After ``stop``, a node is down, also across restarts, until ``revive``.
+        ``restart`` is the mount after a restart. After ``stop``, a node is down, also across restarts, until ``revive``.
         """
         if name == "stop":
             self.nodes.down.add(*arguments)
@@ -86,6 +89,8 @@ class Run:
         elif name == "revive":
             self.nodes.down.discard(*arguments)
             return
+        elif name in ("restart", "mount") and not arguments:
+            name, arguments = "mount", (name == "restart",)
         elif name == "write" and not arguments:
             arguments = (content_of(self.client.attempted[0] + 1),)
         self.nodes.expect(faults)

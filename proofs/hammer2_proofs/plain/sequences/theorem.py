@@ -20,7 +20,7 @@ from hammer2_spec.vocabulary import ChainFlag, PfsType
 
 AT_ANY_TIME = ("disconnect", "scramble")
 WITH_A_LOCK = ("write", "unlock")
-WITHOUT_A_LOCK = ("look_up", "lock_kept", "flush", "resync", "mount", "restart", "raise_epoch")
+WITHOUT_A_LOCK = ("look_up", "lock_kept", "flush", "resync", "mount", "raise_epoch")
 
 HARMFUL = (Fault.DISCONNECT, Fault.MODIFY, Fault.FLUSH, Fault.FLUSH_REPLY, Fault.REMOUNT)
 
@@ -150,14 +150,14 @@ class Client:
         assert error or node in nodes.remounted or self.writers() == {node}, "a resync must copy, or fail"
         self.note_disks()
 
-    def restart(self) -> None:
-        """Forget the marks and the tid, and mount. A crash in a mount is a fault in the next call of each node."""
-        self.nodes.pfs.behind, self.nodes.pfs.tid = set(), 0
-        self.mount()
+    def mount(self, after_a_restart: bool) -> None:
+        """Start from the disks. If enough masters answer, the newest of them are sound.
 
-    def mount(self) -> None:
-        """Start from the disks. If enough masters answer, the newest of them are sound."""
+        A crash in the middle of a mount is a fault in the next call of each node.
+        """
         nodes = self.nodes
+        if after_a_restart:
+            nodes.pfs.behind, nodes.pfs.tid = set(), 0
         tids = [disk.tid for disk in nodes.disks]
         error = failures.mount(nodes, nodes.pfs, self.is_soft())
         self.note_faults()

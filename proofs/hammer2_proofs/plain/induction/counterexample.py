@@ -1,0 +1,124 @@
+"""Execute z3's counterexample to a step, and look for a program that fails from the start.
+
+The state before the step has the invariant, but perhaps no program reaches it. So only such a program refutes a copy.
+"""
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import product
+from typing import Any, NamedTuple
+
+from hammer2_proofs.engines.interpreter.circuit import Condition, Model, Undecided, both, plainest, solve
+from hammer2_proofs.engines.interpreter.runs import Ending
+from hammer2_proofs.engines.interpreter.values import Value, concrete
+from hammer2_proofs.plain.induction.states import Template
+from hammer2_proofs.plain.sequences.checks import RUNS, run_machine, run_search
+from hammer2_proofs.plain.sequences.invariant import check_invariant
+from hammer2_proofs.plain.sequences.nodes import Fault
+from hammer2_proofs.plain.sequences.program import ROLES, Broken, Plan, Program, Run, Step, broken_by, drawn
+from hammer2_proofs.support.broken_rule import rule_broken_by
+from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_spec.vocabulary import BrefType
+
+WRITE = (Step("look_up"), Step("write"), Step("unlock"))
+READ_AFTER_A_RESTART = (Step("unlock"), Step("flush"), Step("restart"), Step("look_up"))
+
+
+class Chance(NamedTuple):
+    """A call of ``Nodes.happens``."""
+
+    path: Condition
+    answer: Condition
+    fault: Value
+    slot: Value
+
+
+@dataclass
+class Counterexample:
+    """A step, and the first ending that it can have."""
+
+    name: str
+    template: Template
+    before: Value
+    arguments: list[Value]
+    chances: list[Chance]
+    ending: Ending
+
+    def report(self, conditions: list[Condition], seconds: float) -> str:
+        """Return the report on a program that breaks the theorem. Raises Undecided if none is found."""
+        model = solve([*conditions, *self.template.real()], seconds)
+        try:
+            if model is None:
+                lines = [f"{self.ending.cause}, but only for contents or tids that no disk can hold"]
+            else:
+                lines = self._executed(model, conditions)
+            run_search(("MM", "SM", "sm", "mm"), "INODE")
+            run_search(("MMM",))
+            run_machine(DEFAULT_SEED, RUNS)
+        except Broken as broken:
+            return str(broken)
+        verdict = "No program from the start was found to fail. The invariant may only be too weak for this copy."
+        raise Undecided("\n".join([verdict, *lines]))
+
+    def _executed(self, model: Model, conditions: list[Condition]) -> list[str]:
+        """Take the step in Python, and describe it. Raises Broken if it fails from the start too."""
+        wishes = [*self.template.real(), *(-chance.answer for chance in self.chances), *self.template.plain()]
+        model = plainest(model, conditions, wishes)
+        run, plan = self._run(model), self._plan(model)
+        arguments = [concrete(argument, model, {}) for argument in self.arguments]
+        step = Step(self.name, tuple(each for each in arguments if not isinstance(each, bytes)), plan)
+        _reach(run, step)
+
+        lines = ["From this state, which has the invariant:", *drawn(run.client), str(step)]
+        try:
+            run.take(self.name, *arguments, faults=plan)
+        except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
+            lines.append(f"fails in Python: {rule_broken_by(error)}")
+        else:
+            lines += ["leads to this state:", *drawn(run.client), self._flaw_of(run)]
+        return lines
+
+    def _run(self, model: Model) -> Run:
+        run, client = Run(), concrete(self.before, model, {})
+        vars(run.nodes).update(vars(client.nodes))
+        vars(run.client).update(vars(client), nodes=run.nodes)
+        return run
+
+    def _plan(self, model: Model) -> Plan:
+        counts, plan = Counter[tuple[int, Fault]](), []
+        for path, answer, fault, slot in self.chances:
+            if model.holds(path):
+                key = concrete(slot, model, {}), concrete(fault, model, {})
+                counts[key] += 1
+                if model.holds(both(path, answer)):
+                    plan.append((*key, counts[key]))
+        return tuple(plan)
+
+    def _flaw_of(self, run: Run) -> str:
+        try:
+            check_invariant(run.client)
+        except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
+            return f"which keeps the theorem, but lacks the invariant: {rule_broken_by(error)}"
+        return f"which the proof does not cover: {self.ending.cause}"
+
+
+def _reach(run: Run, step: Step) -> None:
+    """Raise Broken if the step fails in a like state that a program reaches."""
+    letters = {role: letter for letter, role in ROLES.items()}
+    roles = "".join(letters[role] for role in run.nodes.pfs.types)
+    file_type = BrefType(run.nodes.file_type).name
+    for steps in _ways_to(run.client):
+        program = Program((roles, file_type, run.nodes.pfs.nmasters), (*steps, step, *READ_AFTER_A_RESTART))
+        if error := program.execute()[1]:
+            raise broken_by(program, error)
+
+
+def _ways_to(client: Any) -> Iterator[list[Step]]:
+    """Yield programs that end with the same sound nodes and the same lock."""
+    resyncs = [Step("resync", (node,)) for node in sorted(client.sound - client.masters())]
+    disconnects = [Step("disconnect", (node,)) for node in client.nodes.slots if node not in client.sound]
+    lock = [Step("look_up", (), tuple((node, Fault.LOAD, 1) for node in sorted(client.unread)))]
+    pasts = (), WRITE, (*WRITE, Step("flush")), (Step("restart"), *WRITE, Step("flush"))
+    for first, then in product(pasts, repeat=2):
+        yield [*first, *resyncs, *disconnects, *then, *(lock if client.file is not None else [])]
