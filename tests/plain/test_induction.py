@@ -40,7 +40,11 @@ def test_a_wrong_copy_is_refuted_by_a_program_that_the_port_passes(name, tmp_pat
 def test_an_invariant_that_is_only_too_weak_leaves_a_copy_undecided(tmp_path):
     """No mount gives a negative tid, but the invariant does not say so."""
     old = "    pfs.tid += 1\n"
-    edit = {"file": "failures.py", "old": old, "new": f"    if pfs.tid == 0 and masters - pfs.behind:\n        return 1\n{old}"}
+    edit = {
+        "file": "failures.py",
+        "old": old,
+        "new": f"    if pfs.tid == 0 and masters - pfs.behind:\n        return 1\n{old}",
+    }
     answer = answer_on(tmp_path, edit | {"step": "flush"})
     assert (answer.status, "too weak" in answer.detail, "node 2" in answer.detail) == (Status.UNDECIDED, True, True)
 

@@ -1,8 +1,11 @@
 """The machine and the search can fail, their reports can be run, and the reductions lose no state."""
 
+import os
+import re
 import subprocess
 import sys
 from importlib import import_module
+from pathlib import Path
 
 import pytest
 
@@ -10,6 +13,7 @@ from hammer2_proofs.plain.copies import importing
 from hammer2_proofs.plain.sequences import search
 from hammer2_proofs.plain.sequences.invariant import check_invariant
 from tests.plain.wrong_copies import WRONG_COPIES, edited_copy
+from tests.support.paths import ROOT
 
 SEQUENCES = "hammer2_proofs.plain.sequences"
 long = pytest.mark.long
@@ -92,3 +96,18 @@ def test_a_search_that_tells_more_states_apart_finds_no_further_class(monkeypatc
         states = list(search.Search("MM", faults_per_node=99).states())
     assert len(states) > 5 * len(reduced)
     assert summaries(states) == reduced
+
+
+@long
+def test_the_tutorial_breaks_the_vote_and_loses_a_write(tmp_path):
+    page = (ROOT / "docs/tutorial/first-steps.md").read_text()
+    breaking, refutation, failing, program = re.findall(r"(?s)```(?:sh|text|python)\n(.*?)```", page)
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+
+    def run(*command, folder=tmp_path):
+        return subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
+
+    assert run("/bin/sh", "-c", breaking).stdout.startswith(refutation)
+    assert "run.take(" in run("/bin/sh", "-c", failing).stdout
+    assert run(sys.executable, "-c", program).returncode == 0
+    assert "lacks the last write" in run(sys.executable, "-c", program, folder=tmp_path / "unmarked").stderr

@@ -2,7 +2,6 @@
 
 import json
 import re
-import shutil
 import subprocess
 import sys
 import textwrap
@@ -50,11 +49,9 @@ def test_examples_print_the_documented_output(name: str, commands: int, tmp_path
 def test_the_readme_quotes_the_plain_port_and_the_refutation_of_its_edit(tmp_path, monkeypatch) -> None:
     blocks = re.findall(r"(?s)```(?:sh|text|python)\n(.*?)```", (ROOT / "README.md").read_text())
     vote, theorem, commands, refutation, rules = blocks
-    example = shutil.copytree(ROOT / "examples/repaired", tmp_path / "examples/repaired")
-    assert textwrap.indent(vote, "    ") in (example / "vote.py").read_text()
-    assert theorem in (example / "theorems.py").read_text()
-    for rule in rules.split("\n\n"):
-        assert textwrap.indent(rule, "    ") in (example / "test_machine.py").read_text()
+    assert textwrap.indent(vote, "    ") in (ROOT / "impl/hammer2_plain/vote.py").read_text()
+    assert theorem in (ROOT / "impl/hammer2_plain/theorems.py").read_text()
+    assert textwrap.indent(rules, " " * 8) in (ROOT / "proofs/hammer2_proofs/plain/sequences/theorem.py").read_text()
 
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
     _activation, edit_and_proof = commands.split("\n", 1)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 from importlib import import_module
+from pathlib import Path
 from typing import Final, NamedTuple
 
 import click
@@ -97,7 +97,9 @@ class Proof:
         except Undecided as reason:
             status, detail = Status.UNDECIDED, str(reason)
         seconds = time.process_time() - started
-        return Answer(goal.function, goal.theorem, goal.statement, goal.place, goal.kind, slots, status, seconds, detail)
+        return Answer(
+            goal.function, goal.theorem, goal.statement, goal.place, goal.kind, slots, status, seconds, detail
+        )
 
     def run_induction(self, cases: list[Case], announce: Callable[[str], object] = lambda _: None) -> ExitStatus:
         """Prove goals of the induction on all cores. They rest on the contracts that ``run`` proves. Raises Unfit."""
