@@ -44,9 +44,9 @@ def test_the_search_refutes_a_wrong_copy_with_a_short_program(name, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=long) for seed in range(1, 5))])
-@pytest.mark.parametrize("name", ["no-marks", "flush-reads-the-marks-once", "mount-is-naive"])
+@pytest.mark.parametrize("name", ["no-marks", "flush-reads-the-marks-once", pytest.param("mount-is-naive", marks=long)])
 def test_the_machine_finds_a_wrong_copy_and_its_program_fails_in_that_folder(name, seed, tmp_path):
-    report = report_of(edited_copy(tmp_path, WRONG_COPIES[name]), "run_machine", seed, 150)
+    report = report_of(edited_copy(tmp_path, WRONG_COPIES[name]), "run_machine", seed, 1000)
     assert 0 < report.count("run.take(") <= 15
     command = [sys.executable, "-B", "-c", program_in(report)]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
@@ -57,7 +57,7 @@ def test_the_machine_finds_a_wrong_copy_and_its_program_fails_in_that_folder(nam
     ("roles", "count"),
     [
         *[("M", 12), ("MM", 76), ("SM", 73), ("sm", 73), ("mm", 126)],
-        *(pytest.param(*case, marks=long) for case in [("SMM", 0), ("smm", 0), ("MMM", 4210)]),
+        *(pytest.param(*case, marks=long) for case in [("SMM", 430), ("smm", 716), ("MMM", 4210)]),
     ],
 )
 def test_every_state_has_the_invariant_on_which_the_reductions_rely(roles, count):

@@ -25,8 +25,8 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 
 WIDTH: Final = 100
 SUMMARY: Final = (
-    "in any order of lock, modify, failure, flush, resync and restart, with one client and one file: a read returns the "
-    "last write, no flushed write is lost, and a call succeeds exactly if a quorum is sound"
+    "in any order of lock, modify, failure, flush, resync and restart, with one client and one file: a read returns "
+    "the last write, no flushed write is lost, and a call succeeds exactly if a quorum is sound"
 )
 
 

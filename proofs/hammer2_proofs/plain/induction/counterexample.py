@@ -105,7 +105,7 @@ class Counterexample:
 
 def _reach(run: Run, step: Step) -> None:
     """Raise Broken if the step fails in a like state that a program reaches."""
-    letters = {role: letter for letter, role in ROLES.items()}
+    letters: dict[int, str] = {role: letter for letter, role in ROLES.items()}
     roles = "".join(letters[role] for role in run.nodes.pfs.types)
     file_type = BrefType(run.nodes.file_type).name
     for steps in _ways_to(run.client):
@@ -118,7 +118,9 @@ def _ways_to(client: Any) -> Iterator[list[Step]]:
     """Yield programs that end with the same sound nodes and the same lock."""
     resyncs = [Step("resync", (node,)) for node in sorted(client.sound - client.masters())]
     disconnects = [Step("disconnect", (node,)) for node in client.nodes.slots if node not in client.sound]
-    lock = [Step("look_up", (), tuple((node, Fault.LOAD, 1) for node in sorted(client.unread)))]
+    unread = tuple((node, Fault.LOAD, 1) for node in sorted(client.unread))
+    lock = [] if client.file is None else [Step("look_up", (), unread)]
     pasts = (), WRITE, (*WRITE, Step("flush")), (Step("restart"), *WRITE, Step("flush"))
     for first, then in product(pasts, repeat=2):
-        yield [*first, *resyncs, *disconnects, *then, *(lock if client.file is not None else [])]
+        yield [*first, *resyncs, *disconnects, *then, *lock]
+        yield [*first, *resyncs, *then, *lock, *disconnects]

@@ -51,12 +51,13 @@ def run_machine(seed: int, runs: int) -> str:
     """Run the machine."""
     machines: list[PlainMachine] = []
 
-    def new_machine() -> PlainMachine:
-        machines[:] = [PlainMachine()]
-        return machines[0]
+    @hypothesis.seed(seed)
+    class Remembered(PlainMachine):
+        def teardown(self) -> None:
+            machines[:] = [self]
 
     try:
-        run_state_machine_as_test(hypothesis.seed(seed)(new_machine), settings=settings(SETTINGS, max_examples=runs))
+        run_state_machine_as_test(Remembered, settings=settings(SETTINGS, max_examples=runs))
     except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
         raise broken_by(machines[0].program, error) from None
     return f"Tested by the machine: {runs:,} runs on one to eight nodes, with seed {seed}"

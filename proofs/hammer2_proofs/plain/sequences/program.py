@@ -81,7 +81,7 @@ class Run:
     def take(self, name: str, *arguments: Any, faults: Plan = ()) -> None:
         """Take a step of the theorem, and check it. A write without an argument takes the next content.
 
-        ``restart`` is the mount after a restart. After ``stop``, a node is down, also across restarts, until ``revive``.
+        ``restart`` is the mount after a restart. After ``stop``, a node is down until ``revive``.
         """
         if name == "stop":
             self.nodes.down.add(*arguments)

@@ -46,7 +46,8 @@ class Client:
         """End a step. This holds after each one."""
         nodes = self.nodes
         if self.file is not None and not self.file.error:
-            assert accessors.rdata(self.file) == self.expected, "a read must return the last write"
+            data: Any = accessors.rdata(self.file)
+            assert data == self.expected, "a read must return the last write"
         for node in nodes.slots:
             if node not in nodes.pfs.behind:
                 assert nodes.content(node) == self.expected, "a node that lacks the last write must be marked"
@@ -229,7 +230,8 @@ class Client:
         """Return whether these are more than half of the masters, by the stored and the real count, or one soft one."""
         if self.is_soft():
             return bool(masters)
-        return 2 * len(masters) > max(self.nodes.pfs.nmasters, len(self.masters()))
+        stored_count: int = self.nodes.pfs.nmasters
+        return 2 * len(masters) > max(stored_count, len(self.masters()))
 
     def must_mount(self) -> bool:
         """Return whether the epoch has no tid left. It is a duty of the client to mount before that."""
