@@ -74,6 +74,12 @@ class Port:
         code = inspect.unwrap(function).__code__
         return Unfit(self.shown(code.co_filename), code.co_firstlineno, cause)
 
+    def unfit_structure(self, name: str, cause: str) -> Unfit:
+        """Return the error for a class of structures.py."""
+        file = self.package / "structures.py"
+        lines = [node.lineno for node in self.trees[file].body if getattr(node, "name", "") == name]
+        return Unfit(file, min(lines, default=1), cause)
+
     def outside_the_dialect(self, file: str, line: int, cause: str) -> Unfit:
         """Return the error for a refusal of the interpreter."""
         return Unfit(self.shown(file), line, f"outside the dialect: {cause}")

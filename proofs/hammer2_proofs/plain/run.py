@@ -69,7 +69,9 @@ class Proof:
         except Undecided as reason:
             status, detail = Status.UNDECIDED, str(reason)
         seconds = time.process_time() - started
-        return Answer(goal.function, goal.theorem, goal.statement, goal.place, goal.kind, slots, status, seconds, detail)
+        return Answer(
+            goal.function, goal.theorem, goal.statement, goal.place, goal.kind, slots, status, seconds, detail
+        )
 
     def theorems(self, slots: int) -> list[Answer]:
         """Return the answers on the code itself for one number of slots."""

@@ -63,9 +63,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
             screen.line(f"{answer.status.value:9} {answer.seconds:5.1f} s  {name}")
     if status:
         last = proof.answers[-1]
-        screen.line(
-            f"{'refuted' if last.status is Status.REFUTED else 'undecided'}: {last.headline}", "bold red"
-        )
+        screen.line(f"{'refuted' if last.status is Status.REFUTED else 'undecided'}: {last.headline}", "bold red")
         for line in last.explanation:
             screen.line(line)
         options = ["--slots", str(most)] * (slots is not None) + ["--timeout", f"{proof.timeout:g}"] * bool(timeout)

@@ -3,6 +3,7 @@
 import operator
 from functools import partial
 
+from hammer2_proofs.engines.interpreter import limits
 from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either
 from hammer2_proofs.engines.interpreter.comparisons import Comparisons
 from hammer2_proofs.engines.interpreter.values import (
@@ -67,11 +68,13 @@ class Containers(Comparisons):
         for when, leaf in leaves(items):
             if type(leaf) is not int:
                 self.under(when, partial(self.require_key, is_stored=True), leaf)
-            key = (None, leaf) if isinstance(leaf, CONSTANT) else identity(leaf)
+            key = (None, leaf) if isinstance(leaf, CONSTANT) and type(leaf) is not bool else identity(leaf)
             groups[key] = either(groups[key][0], when) if key in groups else when, leaf
         found = [*groups.values()]
         if all(isinstance(leaf, int) for _, leaf in found):
             return sorted(found, key=operator.itemgetter(1))
+        if sum(not isinstance(leaf, CONSTANT) for _, leaf in found) > limits.UNKNOWN_ELEMENTS:
+            self.refuse(f"a set of more than {limits.UNKNOWN_ELEMENTS} unknown values")
         return [
             (self.provided(when, lambda earlier, new: -self.membership(earlier)(new), found[:place], leaf), leaf)
             for place, (when, leaf) in enumerate(found)

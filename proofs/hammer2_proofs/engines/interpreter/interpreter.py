@@ -45,7 +45,8 @@ class Interpreter(Statements):
         """Call a leaf."""
         if isinstance(function, Method):
             if isinstance(function.function, str):
-                return self.method(function.owner, function.function, [*arguments], self._with_a_key(keywords))
+                keywords = self._with_a_key(keywords) if function.function == "sort" else keywords
+                return self.method(function.owner, function.function, [*arguments], keywords)
             return self.call(function.function, function.owner, *arguments, **keywords)
         if function is dataclasses.replace and len(arguments) == 1:
             return self.each(partial(self.replaced, keywords), *arguments)

@@ -8,6 +8,8 @@ NESTING: Final = 50
 """The depth of a syntax tree."""
 LENGTH: Final = 4096
 """The items of a range or a container."""
+UNKNOWN_ELEMENTS: Final = 32
+"""The elements of a set that are no constants. Each is compared with each."""
 BITS: Final = 256
 """The size of a computed constant."""
 CALLS: Final = 24

@@ -44,7 +44,7 @@ class Operators(Containers):
         kinds, other_kinds = ({kind_of(leaf) for _, leaf in options(each)} for each in (one, other))
         if function in ON_SETS and len(kinds) == 1 and kinds | other_kinds <= {*SETS}:
             return self.set_of(self.combine(function, self.items(one), self.items(other)), *kinds)
-        if function in ON_BITS and Word in kinds | other_kinds:
+        if function in ON_BITS and Word in kinds | other_kinds and bool not in kinds & other_kinds:
             cases = options(one), options(other)
             if all(isinstance(leaf, (int, Word)) for side in cases for _, leaf in side):
                 return Word([*map(ON_BITS[function], *aligned(*map(_as_word, cases)))])

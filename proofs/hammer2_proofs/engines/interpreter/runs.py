@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final, NoReturn
 
 from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either, given
+from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either, given, parts
 from hammer2_proofs.engines.interpreter.values import Choice, Items, Value, merged, options
 
 SET_ORDER: Final = "the result can depend on the order of a set; use sorted"
@@ -122,8 +122,8 @@ class Runs:
 
     def under(self, condition: Condition, action: Callable[..., Value], *arguments: Value) -> Items:
         """Act in the runs that meet a condition. Return the condition and the result, or nothing if all of them end."""
-        self.spend(1)
         frame, live = self.frame, self.frame.live
+        self.spend(1 + len(parts(condition)) // 16)
         frame.live = both(live, condition)
         try:
             return [] if self.path == FALSE else [(condition, action(*arguments))]

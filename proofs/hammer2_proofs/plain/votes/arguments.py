@@ -7,7 +7,6 @@ from typing import Any, Final
 from hammer2_proofs.engines.interpreter.circuit import Condition, atom, both, either, same
 from hammer2_proofs.engines.interpreter.unknowns import Unknowns
 from hammer2_proofs.engines.interpreter.values import Bytes, Number, Unusable, Value, Word, choose, options
-from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.folder import Port
 from hammer2_spec.vocabulary import INODE_BYTES, NMASTERS_MAX, TID_MAX, BrefType, PfsType
 
@@ -168,7 +167,7 @@ class Arguments(Unknowns):
         verdict = self._port.structure("Verdict")
         parts = {"focus": self._slot_or_none(), "error": self._error(), "flags": self._word()}
         if {*getattr(verdict, "_fields", ())} != parts.keys():
-            raise Unfit(self._port.package / "structures.py", 1, "Verdict must be a NamedTuple of focus, error and flags")
+            raise self._port.unfit_structure("Verdict", "Verdict must be a NamedTuple of focus, error and flags")
         return verdict(**parts)
 
     @cached_property
@@ -182,8 +181,9 @@ class Arguments(Unknowns):
         """Return an object of which only these fields may be read."""
         structure = self._port.structure(name)
         names = [each.name for each in fields(structure)] if is_dataclass(structure) else []
-        for missing in sorted(known.keys() - {*names}):
-            raise Unfit(self._port.package / "structures.py", 1, f"{name} must be a dataclass with the field {missing}")
+        for each in known:
+            if each not in names or isinstance(getattr(structure, each, None), property):
+                raise self._port.unfit_structure(name, f"{name} must be a dataclass with the plain field {each}")
         made = object.__new__(structure)
         made.__dict__.update({each: Unusable(f"a vote may not read {name}.{each}") for each in names} | known)
         return made
@@ -195,7 +195,10 @@ class Arguments(Unknowns):
         parent = self._usually(None, self._chain(ancestors - 1)) if ancestors else None
         if ancestors == 1:  # the owner's tid is the same unknown in both cases, which spares z3 most comparisons
             [_, (has_parent, above)] = options(parent)
-            is_owned, tids = both(has_parent, _equals(kind, BrefType.INDIRECT)), (bref.mirror_tid, above.bref.mirror_tid)
+            is_owned, tids = (
+                both(has_parent, _equals(kind, BrefType.INDIRECT)),
+                (bref.mirror_tid, above.bref.mirror_tid),
+            )
             bref.__dict__["mirror_tid"] = choose(-is_owned, *tids)
             above.bref.__dict__["mirror_tid"] = choose(is_owned, *tids)
         state = {"bytes": self._number(0, 2**32 - 1), "flags": self._word(), "error": self._error()}
@@ -223,7 +226,9 @@ class Arguments(Unknowns):
 
     def _number(self, low: int, high: int, usual: int = 0) -> Number:
         number = self._bounded(low, high)
-        self._wishes[1].extend(map(atom, (number.term == int(usual), number.term >= 0, number.term <= 1, number.term <= 9)))
+        self._wishes[1].extend(
+            map(atom, (number.term == int(usual), number.term >= 0, number.term <= 1, number.term <= 9))
+        )
         return number
 
     def _bounded(self, low: int, high: int) -> Number:

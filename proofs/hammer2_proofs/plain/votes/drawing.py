@@ -43,7 +43,7 @@ def _text(value: Any) -> str:
     if isinstance(value, bytearray) or (isinstance(value, tuple) and len(value) == INODE_BYTES):
         return ", ".join(f"{byte:#04x} at {offset:#x}" for offset, byte in enumerate(value) if byte) or "zeros"
     if isinstance(value, set):
-        return f"{{{', '.join(map(str, sorted(value)))}}}"
+        return f"{{{', '.join(sorted(map(str, value)))}}}"
     return hex(value) if isinstance(value, int) and value > 0xFFFF else str(value)
 
 

@@ -1,4 +1,4 @@
-"""The goals on vote.py, marks.py and ``copy_inode``. z3 shows, from the text that runs and for all valid arguments, that
+"""The goals on vote.py, marks.py and ``copy_inode``. From the text that runs, z3 shows for all valid arguments that
 
     theorem(arguments, function(arguments)) is true, and neither call raises an exception
 
@@ -12,11 +12,13 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.original.votes import DECIDING_ALONE
+from hammer2_proofs.engines.interpreter.circuit import solve
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Goal
 from hammer2_proofs.plain.votes import lemmas, reference
 from hammer2_proofs.plain.votes.counterexample import Subject
-from hammer2_proofs.plain.votes.prover import Prover
+from hammer2_proofs.plain.votes.prover import SIMPLE_SECONDS, Prover
+from hammer2_proofs.plain.votes.sizes import a_law_is_broken
 
 VOTE: Final = ("focus", "error", "flags")
 
@@ -38,6 +40,8 @@ COPY_INODE: Final = Subject("writes.copy_inode", ("edited", "own"), ("own",))
 
 def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
     """Yield the goals for up to so many slots. Each may use the earlier ones of its prover, so stop at a failure."""
+    if solve([a_law_is_broken()], SIMPLE_SECONDS):
+        raise AssertionError("the laws of the sizes of sets are false")
     new_prover = partial(Prover, port, original, slots)
 
     yield new_prover("child").theorem(OWNER_OF, reference.the_owner_is_found)  # the other goals rest on this one

@@ -20,12 +20,12 @@ from hammer2_proofs.engines.interpreter.values import (
     Word,
     any_of,
     guarded,
-    merged,
-    options,
     has_identity,
     identity,
     is_object,
     kind_of,
+    merged,
+    options,
 )
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.votes.sizes import Sizes
@@ -75,7 +75,7 @@ class VoteInterpreter(Interpreter):
             self.refuse("only owner_of may read a parent")
         return super().field(name, owner)
 
-    def owner(self, chain: Value) -> Value:
+    def owner(self, chain: Value, *others: Value) -> Value:
         """Stand for ``owner_of``. The parent of an argument stands for the owner, however far above that is."""
 
         def of_leaf(leaf: Value) -> Value:
@@ -85,7 +85,7 @@ class VoteInterpreter(Interpreter):
             above = guarded(is_indirect, [option for option in options(leaf.parent) if option[1] is not None])
             return merged([*above, (-any_of(above), leaf)])
 
-        return self.each(of_leaf, chain)
+        return self.refuse("a second parameter of owner_of") if others else self.each(of_leaf, chain)
 
     def _compare(self, relation: Relation, one: Value, other: Value) -> Condition:
         """Only this could show a pure function which objects its arguments share."""
@@ -112,7 +112,9 @@ class VoteInterpreter(Interpreter):
         if function in self._impure:
             return super().run(function, names)
         keys = [self._key_of(tuple(value.entries) if self._is_new_set(value) else value) for value in names.values()]
-        key = None if None in keys or self._has_changed_an_argument else (function, *map(kind_of, names.values()), *keys)
+        key = (
+            None if None in keys or self._has_changed_an_argument else (function, *map(kind_of, names.values()), *keys)
+        )
         try:
             call = self._results.get(key) or self._apart(function, names)
         except _Impure:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import hammer2_cluster.original.resolve
 import hammer2_spec.original.decision.resolve
@@ -22,7 +22,7 @@ from hammer2_proofs.engines.interpreter.circuit import (
     solve,
 )
 from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Ending, Failure, Refusal
-from hammer2_proofs.engines.interpreter.values import Value, concrete, is_object
+from hammer2_proofs.engines.interpreter.values import Value, concrete, is_object, options
 from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN
 from hammer2_proofs.plain.folder import Port, postconditions_of, preconditions_of
 from hammer2_proofs.plain.goal import Goal, Kind
@@ -32,6 +32,9 @@ from hammer2_proofs.plain.votes.counterexample import Function, Replay, Subject,
 from hammer2_proofs.plain.votes.interpreter import VoteInterpreter
 
 Names = Mapping[str, Value]
+
+SIMPLE_SECONDS: Final = 60
+"""The limit for a query that does not depend on the copy."""
 
 
 class Outcome(NamedTuple):
@@ -81,7 +84,7 @@ class Prover:
         self._valid = valid
         self._is_valid = self._holds(valid, self._arguments.by_name).accepts if valid else TRUE
         self._proved: list[Condition] = []
-        if not solve([*self._arguments.ranges, self._is_valid], seconds=60):
+        if not solve([*self._arguments.ranges, self._is_valid], SIMPLE_SECONDS):
             raise AssertionError("no arguments are valid")
 
     # The kinds of goals
@@ -97,7 +100,10 @@ class Prover:
             yield self._goal(subject, condition, Kind.PRECONDITION, found, partial(replay.rejection, condition))
         for wanted in preconditions_of(self._original.function(subject.name)):
             claim = Outcome(together.refusals, implies(together.accepts, self._is_valid))
-            own, acceptance = self._namesake(function, wanted, preconditions_of), partial(replay.acceptance, self._valid)
+            own, acceptance = (
+                self._namesake(function, wanted, preconditions_of),
+                partial(replay.acceptance, self._valid),
+            )
             yield self._goal(subject, own, Kind.STRENGTH, claim, acceptance, of_any_call=True)
 
     def postconditions(self, subject: Subject) -> Iterator[Goal]:
@@ -109,7 +115,9 @@ class Prover:
         for condition in postconditions_of(function):
             found = self._holds(condition, names)
             claim = Outcome(call.endings + found.endings, found.value)
-            yield self._goal(subject, condition, Kind.POSTCONDITION, claim, partial(self._replay(subject).breach, condition))
+            yield self._goal(
+                subject, condition, Kind.POSTCONDITION, claim, partial(self._replay(subject).breach, condition)
+            )
 
     def strength(self, subject: Subject, result: str) -> Iterator[Goal]:
         """Yield a goal for each postcondition of the original: that of the copy implies it, for any result."""
@@ -149,6 +157,8 @@ class Prover:
             fits = False
         if not fits:
             raise self._port.unfit(function, f"{function.__name__} must take ({', '.join(subject.arguments)})")
+        if not all(map(inspect.isfunction, preconditions_of(function) + postconditions_of(function))):
+            raise self._port.unfit(function, f"a contract of {function.__name__} is no function")
         return function
 
     def _namesake(self, function: Function, wanted: Function, contracts_of: Callable[..., list[Function]]) -> Function:
@@ -173,8 +183,11 @@ class Prover:
 
         def may_change(value: Value, part: str) -> bool:
             if is_object(value):
-                return part in subject.changes and (type(value).__name__ == "Chain") == ("written" in subject.arguments)
-            return any(value is (known["pfs"].behind if name == "behind" else known.get(name)) for name in subject.changes)
+                owners = known.get("chains") or [leaf for _, leaf in options(arguments[0])]
+                return part in subject.changes and any(value is each for each in owners)
+            return any(
+                value is (known["pfs"].behind if name == "behind" else known.get(name)) for name in subject.changes
+            )
 
         def call() -> Names:
             with interpreter.watching(f"a change to something that must stay in {function.__name__}", may_change):
@@ -192,7 +205,9 @@ class Prover:
         """Return the names of a postcondition. The call has shown whether a snapshot can fail."""
         function = self._function_of(subject)
         names = subject.parameters(function, self._arguments.by_name)
-        return names | self._outcome(partial(self._interpreter.snapshots, function, names), {}).value | {"result": result}
+        return (
+            names | self._outcome(partial(self._interpreter.snapshots, function, names), {}).value | {"result": result}
+        )
 
     def _holds(self, theorem: Function, names: Names) -> Outcome:
         interpreter = self._interpreter

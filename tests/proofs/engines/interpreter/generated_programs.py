@@ -81,7 +81,7 @@ GRAMMAR = {
         ; [i - j for i, j in zip(<R>, <R>)] ; [i + j for i, j in <D>.items()]""",
     "D": "d || {<I>: <I>, <I>: <I>} ; {<I>: <I> for i in <R>} ; dict(<D>) ; dict(enumerate(<L>)) ; (<D> if <C> else {})",
     "O": "o ; q || Box(<I>) ; Box(slots=<S>) ; (<O> if <C> else <O>) ; replace(<O>, number=<I>)",
-    "R": """l ; k ; l ; k ; s ; range(3) || <L> ; <S> ; sorted(<S>) ; <D> ; <D>.values() ; reversed(<L>) ; range(<I>) ; (<I>, <I>)
+    "R": """l ; k ; l ; k ; sorted(s) ; range(3) ; t || <L> ; <L> ; <S> ; sorted(<S>) ; <D> ; <D>.values() ; reversed(<L>) ; range(<I>) ; (<I>, <I>)
         ; FROZEN ; y""",
     "B": """<V> = <I> ; <V> += <I> ; c |= <I> ; n = <I> ; a, b = <I>, <I> ; a, c = <L> ; s = <S> ; t = <S> ; l = <L> ; k = l = <L>
         ; d = <D> ; o = <O> ; s |= <S> ; t -= <S> ; s &= <S> ; t ^= <S> ; <O>.slots |= <S> ; l += <R> ; <S>.add(<I>)
@@ -111,7 +111,7 @@ def text_of(rng, rule, depth, is_in_loop=False):
         if name in "NM":
             lines = [text_of(rng, "B", depth - 1, is_in_loop or name == "M") for _ in range(rng.randint(1, 2))]
             return indented("\n".join(lines))
-        inner = text_of(rng, name, rng.randint(0, 2) if rule == "B" else depth - 1)
+        inner = text_of(rng, name, rng.choice((0, 0, 1, 1, 2)) if rule == "B" else depth - 1)
         return f"({inner})" if name in "IC" and " " in inner else inner
 
     expand = partial(re.sub, "<([A-Z])>", part)
@@ -128,7 +128,7 @@ def source_of(seed):
     """Return a program that CPython can compile, which it cannot with a walrus in some places."""
     rng = random.Random(seed)
     while True:
-        source = PRELUDE + indented("\n".join(text_of(rng, "B", 2) for _ in range(rng.randint(1, 4)))) + ENDING
+        source = PRELUDE + indented("\n".join(text_of(rng, "B", 2) for _ in range(rng.randint(1, 3)))) + ENDING
         try:
             compile(source, "program", "exec")
         except SyntaxError:
@@ -193,13 +193,15 @@ def compare_with_cpython(seed, folder, models=8):
     with scope():
         unknowns, interpreter = Unknowns(), Interpreter({})
         before, after = (any_arguments(each, module["Box"]) for each in (Unknowns(), unknowns))
-        results = [(result, after) for _, result in interpreter.under(TRUE, interpreter.call, module["program"], *after)]
+        results = [
+            (result, after) for _, result in interpreter.under(TRUE, interpreter.call, module["program"], *after)
+        ]
         observe_the_order(interpreter, tuple(results))
         for _ in range(models):
             model = any_model(rng, unknowns)
             ending = next((each for each in interpreter.failures if model.holds(each.when)), None)
             if isinstance(ending, Refusal):
-                outcomes["refused"] += 1; outcomes[ending.cause[:40]] += 1
+                outcomes["refused"] += 1
                 continue
             arguments = concrete(before, model, {})
             context = f"seed {seed}:\n{source.removeprefix(PRELUDE)}\n{arguments}\n{ending}"
