@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
-from pathlib import Path
 from importlib import import_module
+from pathlib import Path
 from typing import Final, NamedTuple
 
 import click

@@ -46,7 +46,7 @@ Meaning: TypeAlias = "Size | str | Mapping[str, Meaning]"
 
 def checked(package: Path, name: str, constants: ModuleType) -> dict[Path, ast.Module]:
     """Return the tree of each module of a package, which may also import from ``constants``. Raises Refused."""
-    trees = {}
+    trees: dict[Path, ast.Module] = {}
     for file in sorted(package.iterdir()):
         is_module = file.name.partition(".")[0].isidentifier() and file.name.endswith(tuple(all_suffixes()))
         if is_module or (file / "__init__.py").exists():

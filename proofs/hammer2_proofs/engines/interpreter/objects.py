@@ -77,7 +77,7 @@ class Objects(Library, ABC):
         is_dataclass = is_plain(kind) and is_generated(kind.__init__)
         if not is_dataclass or {each.name for each in fields(kind)} != self.signature(kind).parameters.keys():
             self.refuse(f"the constructor of {kind.__name__}")
-        made = object.__new__(kind)
+        made: Value = object.__new__(kind)
         for name, value in self.bind(kind, arguments, keywords).items():
             self._require_plain_field(made, name)
             made.__dict__[name] = value

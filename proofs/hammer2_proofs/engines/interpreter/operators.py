@@ -166,7 +166,7 @@ class Operators(Containers):
             return Number(number.term + mask - (common if function is operator.or_ else 2 * common))
         if mask < 0:
             return Number(number.term - term_of(self._masked(operator.and_, number, ~mask)))
-        if not mask & (mask + 1):
+        if mask > 0xFF and not mask & (mask + 1):
             return Number(number.term % (mask + 1))
         places = range(mask.bit_length() + 1)
         return Word([atom(number.term / (1 << place) % 2 == 1) if mask >> place & 1 else FALSE for place in places])

@@ -56,7 +56,7 @@ class Statements(Expressions):
     def _statement(self, node: ast.stmt) -> None:
         frame = self.frame
         match node:
-            case ast.Pass() | ast.Expr(ast.Constant()) | ast.AnnAssign(ast.Name(), _, None):
+            case ast.Pass() | ast.Expr(ast.Constant()):
                 pass
             case ast.Expr(expression):
                 self.value(expression)
@@ -64,8 +64,9 @@ class Statements(Expressions):
                 value = self.value(expression)
                 for target in targets:
                     self.assign(target, value)
-            case ast.AnnAssign(target, _, expression) if expression:
-                self.assign(target, self.value(expression))
+            case ast.AnnAssign(target, _, assigned) if assigned or isinstance(target, ast.Name):
+                if assigned:
+                    self.assign(target, self.value(assigned))
             case ast.AugAssign(target, sign, expression) if type(sign) in BINARY:
                 self._augment(target, lambda old: self.in_place(BINARY[type(sign)], old, self.value(expression)))
             case ast.If(test, body, orelse):
@@ -76,8 +77,8 @@ class Statements(Expressions):
                 self._loop(node)
             case ast.Break() | ast.Continue():
                 self._leave(frame.broken if isinstance(node, ast.Break) else frame.continued, frame.names)
-            case ast.Return(expression):
-                self._leave(frame.returned, self.value(expression) if expression else None)
+            case ast.Return(result):
+                self._leave(frame.returned, self.value(result) if result else None)
             case ast.Assert(test, message):  # whatever a message does, an exception follows
                 holds, frame.line = self.test(test), node.lineno
                 text = message.value if isinstance(message, ast.Constant) else ast.unparse(test)

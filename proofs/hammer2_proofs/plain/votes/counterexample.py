@@ -53,7 +53,7 @@ class Replay:
     port: Port
     subject: Subject
 
-    def violation(self, theorem: Function, fixed: Mapping[str, Any], values: Values) -> str:
+    def violation(self, theorem: Function, fixed: dict[str, Any], values: Values) -> str:
         """Call the function with its contracts, and see it raise an exception or break a theorem."""
         before, after = values() | fixed, values() | fixed
         others = inspect.signature(theorem).parameters.keys() & {"other", "old", "new"}

@@ -1,4 +1,6 @@
-"""The goals on vote.py, marks.py and ``copy_inode``. From the text that runs, z3 shows for all valid arguments that
+"""The goals on vote.py, marks.py and ``copy_inode``.
+
+From the text that runs, z3 shows for all valid arguments that
 
     theorem(arguments, function(arguments)) is true, and neither call raises an exception
 

@@ -2,7 +2,7 @@
 
 import inspect
 import operator
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
@@ -31,7 +31,7 @@ from hammer2_proofs.plain.votes.arguments import Arguments
 from hammer2_proofs.plain.votes.counterexample import Function, Replay, Subject, is_equation
 from hammer2_proofs.plain.votes.interpreter import VoteInterpreter
 
-Names = Mapping[str, Value]
+Names = dict[str, Value]
 
 SIMPLE_SECONDS: Final = 60
 """The limit for a query that does not depend on the copy."""
@@ -64,7 +64,9 @@ class Outcome(NamedTuple):
 class Prover:
     """A sequence of goals about the same symbolic arguments, which ``valid`` accepts."""
 
-    def __init__(self, port: Port, original: Port, slots: int, *names: str, valid: Function | None = None) -> None:
+    def __init__(
+        self, port: Port, original: Port, slots: int, *names: str, valid: Function = reference.is_any_call
+    ) -> None:
         self._port, self._original = port, original
         self._new_arguments = partial(Arguments, port, slots, names)
         self._arguments = self._new_arguments()
@@ -82,7 +84,7 @@ class Prover:
             self._interpreter.abstract_sizes(self._arguments.pfs.types)
 
         self._valid = valid
-        self._is_valid = self._holds(valid, self._arguments.by_name).accepts if valid else TRUE
+        self._is_valid = self._holds(valid, self._arguments.by_name).accepts
         self._proved: list[Condition] = []
         if not solve([*self._arguments.ranges, self._is_valid], SIMPLE_SECONDS):
             raise AssertionError("no arguments are valid")
@@ -205,9 +207,8 @@ class Prover:
         """Return the names of a postcondition. The call has shown whether a snapshot can fail."""
         function = self._function_of(subject)
         names = subject.parameters(function, self._arguments.by_name)
-        return (
-            names | self._outcome(partial(self._interpreter.snapshots, function, names), {}).value | {"result": result}
-        )
+        old: Names = self._outcome(partial(self._interpreter.snapshots, function, names), {}).value
+        return names | old | {"result": result}
 
     def _holds(self, theorem: Function, names: Names) -> Outcome:
         interpreter = self._interpreter
@@ -239,14 +240,14 @@ class Prover:
         def counterexample(seconds: float) -> str | None:
             proved, endings = {*self._proved}, [*claim.endings, Failure(-claim.value, "", 0, "")]
             endings = [each for each in endings if implies(assumed, -each.when) not in proved]
-            question, model = [*self._arguments.ranges, assumed, either(*[each.when for each in endings])], None
+            question = [*self._arguments.ranges, assumed, either(*[each.when for each in endings])]
             # Many goals are quicker without the lemmas, and the others soon have a model.
             for facts in ([], [*self._proved, *sizes.laws], sizes.definitions):
-                if facts or model is None:
-                    question += facts
-                    if not (model := solve(question, seconds, MOSTLY_BOOLEAN)):
-                        self._proved += dict.fromkeys(implies(assumed, -each.when) for each in endings)
-                        return None
+                question += facts
+                if not (found := solve(question, seconds, MOSTLY_BOOLEAN)):
+                    self._proved += dict.fromkeys(implies(assumed, -each.when) for each in endings)
+                    return None
+                model = found
             first = next(place for place, each in enumerate(endings) if model.holds(each.when))
             ending = endings[first]
             if isinstance(ending, Refusal):

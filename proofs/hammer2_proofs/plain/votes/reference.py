@@ -94,6 +94,11 @@ def vote_in(holder: Any) -> Vote:
 # ---- The valid calls. They are the only hypotheses, beside the ranges of C's types.
 
 
+def is_any_call() -> bool:
+    """Most functions have no precondition."""
+    return True
+
+
 def has_slot(cluster: Any, slot: int | None) -> bool:
     """Return whether the lists of a cluster have an entry for a slot, if that is one."""
     return slot is None or (slot < len(cluster.array) and (cluster.pmp is None or slot < len(cluster.pmp.types)))

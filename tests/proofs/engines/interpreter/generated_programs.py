@@ -58,39 +58,44 @@ ENDING = "    return a, b, c, n, w, s, t, l, k, d, o, q, y\n"
 # A capital letter in angle brackets is a rule: Int, Condition, Set, List, Dictionary, Object, Range of a loop, Block.
 # The choices of each rule begin with those that end the recursion, up to the first "||".
 GRAMMAR = {
-    "V": "a ; b ; c ; i",
-    "I": """a ; b ; c ; i ; a ; b ; 0 ; 1 ; 2 ; -1 ; 8 ; n ; o.number || <I> + <I> ; <I> - <I> ; <I> * 2 ; <I> // 2 ; <I> % 3
-        ; (<I> & 5) ; (<I> | 2) ; (<I> ^ 3) ; (<I> & -2) ; (<I> >> 1) ; (<I> << 1) ; (~<I>) ; (-<I>) ; (w & 6) ; (w | a) ; (~w >> 1)
-        ; abs(<I>) ; int(<C>) ; len(<S>) ; len(<L>) ; len(<D>) ; <L>[<I>] ; <L>[-1] ; <D>[<I>] ; <D>.get(<I>, <I>)
-        ; TABLE.get(<I>, 1) ; y[<I>] ; (<I> if <C> else <I>) ; (<I> or <I>) ; (<I> and <I>) ; (c := <I>) ; <O>.bump()
-        ; <O>.bump(by=<I>) ; grow(<L>, <I>) ; <L>.pop() ; <L>.pop(0) ; <L>.count(<I>) ; min(<I>, <I>) ; max(<R>, default=<I>)
-        ; min(<R>) ; max(<R>, key=lambda i: <I>, default=0) ; min((<I> for i in <R>), default=<I>) ; sum(<I> for i in <R>)
+    "V": """a ; b ; c ; i""",
+    "I": """a ; b ; c ; i ; a ; b ; 0 ; 1 ; 2 ; -1 ; 8 ; n ; o.number || <I> + <I> ; <I> - <I> ; <I> * 2 ; <I> // 2
+        ; <I> % 3 ; (<I> & 5) ; (<I> | 2) ; (<I> ^ 3) ; (<I> & -2) ; (<I> >> 1) ; (<I> << 1) ; (~<I>) ; (-<I>)
+        ; (w & 6) ; (w | a) ; (~w >> 1) ; abs(<I>) ; int(<C>) ; len(<S>) ; len(<L>) ; len(<D>) ; <L>[<I>] ; <L>[-1]
+        ; <D>[<I>] ; <D>.get(<I>, <I>) ; TABLE.get(<I>, 1) ; y[<I>] ; (<I> if <C> else <I>) ; (<I> or <I>)
+        ; (<I> and <I>) ; (c := <I>) ; <O>.bump() ; <O>.bump(by=<I>) ; grow(<L>, <I>) ; <L>.pop() ; <L>.pop(0)
+        ; <L>.count(<I>) ; min(<I>, <I>) ; max(<R>, default=<I>) ; min(<R>)
+        ; max(<R>, key=lambda i: <I>, default=0) ; min((<I> for i in <R>), default=<I>) ; sum(<I> for i in <R>)
         ; sum(<R>, <I>) ; next((<I> for i in <R> if <C>), <I>) ; first_above(<I>, *<L>) ; Pair(<I>).high
         ; Pair(<I>, <I>)._replace(high=<I>)[<I>] ; <D>.setdefault(<I>, <I>) ; <O>.number ; (<I>, <I>, 2)[<I>]""",
     "C": """a ; b < a ; i == b ; n > 1 ; w & 1 ; s ; l ; o is q || <I> < <I> ; <I> == <I> ; <I> >= <I> ; <I> != <I>
-        ; <I> <= <I> < <I> ; <I> in <S> ; <I> not in <L> ; <I> in <D> ; <I> in range(<I>) ; <S> <= <S> ; <S> > <S> ; <S> == <S>
-        ; <L> == <L> ; <L> is <L> ; <S> is <S> ; (not <C>) ; (<C> and <C>) ; (<C> or <C>) ; any(<C> for i in <R>)
-        ; all(<C> for i in <R> if <C>) ; any(<L>) ; <S>.isdisjoint(<L>) ; <S>.issubset(<L>) ; <S>.issuperset(<S>)
-        ; (<I>, <I>) < (<I>, <I>) ; tuple(<L>) <= (<I>, <I>) ; y[:2] < bytes(y[1:]) ; <D>.values() ; <D>.get(<I>) is None""",
-    "S": """s ; t ; o.slots || {<I>, <I>} ; set(<R>) ; (<S> | <S>) ; (<S> & <S>) ; (<S> - <S>) ; (<S> ^ <S>) ; (<S> - FROZEN)
-        ; {<I> for i in <R> if <C>} ; {i + j for i in <R> for j in <R>} ; <S>.copy() ; <S>.union(<L>, <S>)
-        ; <S>.intersection(<L>) ; <S>.difference(<I> for i in <R>) ; (<S> if <C> else <S>) ; (<S> or <S>) ; <O>.slots""",
-    "L": """l ; k || [<I>, <I>] ; [] ; list(<R>) ; sorted(<R>) ; sorted(<R>, key=lambda i: <I>) ; sorted(<L>, reverse=True)
-        ; [<I> for i in <R> if <C>] ; [c for i in <R> if (c := <I>)] ; (<L> + <L>) ; [<I>] * 2 ; <L>[1:] ; <L>[:<I>] ; <L>[::-1]
-        ; [*<R>, <I>] ; <L>.copy() ; (<L> if <C> else <L>) ; [i * j for i, j in enumerate(<R>, 1)]
-        ; [i - j for i, j in zip(<R>, <R>)] ; [i + j for i, j in <D>.items()]""",
-    "D": "d || {<I>: <I>, <I>: <I>} ; {<I>: <I> for i in <R>} ; dict(<D>) ; dict(enumerate(<L>)) ; (<D> if <C> else {})",
-    "O": "o ; q || Box(<I>) ; Box(slots=<S>) ; (<O> if <C> else <O>) ; replace(<O>, number=<I>)",
-    "R": """l ; k ; l ; k ; sorted(s) ; range(3) ; t || <L> ; <L> ; <S> ; sorted(<S>) ; <D> ; <D>.values() ; reversed(<L>) ; range(<I>) ; (<I>, <I>)
-        ; FROZEN ; y""",
-    "B": """<V> = <I> ; <V> += <I> ; c |= <I> ; n = <I> ; a, b = <I>, <I> ; a, c = <L> ; s = <S> ; t = <S> ; l = <L> ; k = l = <L>
-        ; d = <D> ; o = <O> ; s |= <S> ; t -= <S> ; s &= <S> ; t ^= <S> ; <O>.slots |= <S> ; l += <R> ; <S>.add(<I>)
-        ; t.add(i) ; <S>.discard(<I>) ; <S>.remove(<I>) ; <S>.update(<I> for i in <R>) ; <S>.clear() ; <L>.append(<I>)
-        ; <L>.extend(<I> for i in <R>) ; <L>.sort() ; <L>.clear() ; <L>[<I>] = <I> ; <L>[0] += <I> ; <D>[<I>] = <I>
-        ; d[a] = b ; <D>.clear() ; <O>.number = <I> ; <O>.number += <I> ; <O>.slots = <S> ; a = l[a] = <I> ; y[<I>] = <I>
-        ; y[:2] = y[1:] ; y = bytearray(y) ; w ^= <I> & 3 ; assert <C> ; <X> ; <X>
-        || if <C>:<N> ; if <C>:<N> ; if <C>:<N>else:<N> ; for i in <R>:<M> ; for i in <R>:<M> ; for i in <R>:<M>else:<N>
-        ; for a, i in enumerate(<R>):<M> ; for i in <S>:<M> ; <W>
+        ; <I> <= <I> < <I> ; <I> in <S> ; <I> not in <L> ; <I> in <D> ; <I> in range(<I>) ; <S> <= <S> ; <S> > <S>
+        ; <S> == <S> ; <L> == <L> ; <L> is <L> ; <S> is <S> ; (not <C>) ; (<C> and <C>) ; (<C> or <C>)
+        ; any(<C> for i in <R>) ; all(<C> for i in <R> if <C>) ; any(<L>) ; <S>.isdisjoint(<L>) ; <S>.issubset(<L>)
+        ; <S>.issuperset(<S>) ; (<I>, <I>) < (<I>, <I>) ; tuple(<L>) <= (<I>, <I>) ; y[:2] < bytes(y[1:])
+        ; <D>.values() ; <D>.get(<I>) is None""",
+    "S": """s ; t ; o.slots || {<I>, <I>} ; set(<R>) ; (<S> | <S>) ; (<S> & <S>) ; (<S> - <S>) ; (<S> ^ <S>)
+        ; (<S> - FROZEN) ; {<I> for i in <R> if <C>} ; {i + j for i in <R> for j in <R>} ; <S>.copy()
+        ; <S>.union(<L>, <S>) ; <S>.intersection(<L>) ; <S>.difference(<I> for i in <R>) ; (<S> if <C> else <S>)
+        ; (<S> or <S>) ; <O>.slots""",
+    "L": """l ; k || [<I>, <I>] ; [] ; list(<R>) ; sorted(<R>) ; sorted(<R>, key=lambda i: <I>)
+        ; sorted(<L>, reverse=True) ; [<I> for i in <R> if <C>] ; [c for i in <R> if (c := <I>)] ; (<L> + <L>)
+        ; ([<I>] * 2) ; <L>[1:] ; <L>[:<I>] ; <L>[::-1] ; [*<R>, <I>] ; <L>.copy() ; (<L> if <C> else <L>)
+        ; [i * j for i, j in enumerate(<R>, 1)] ; [i - j for i, j in zip(<R>, <R>)]
+        ; [i + j for i, j in <D>.items()]""",
+    "D": """d || {<I>: <I>, <I>: <I>} ; {<I>: <I> for i in <R>} ; dict(<D>) ; dict(enumerate(<L>))
+        ; (<D> if <C> else {})""",
+    "O": """o ; q || Box(<I>) ; Box(slots=<S>) ; (<O> if <C> else <O>) ; replace(<O>, number=<I>)""",
+    "R": """l ; k ; l ; k ; sorted(s) ; range(3) ; t || <L> ; <L> ; <S> ; sorted(<S>) ; <D> ; <D>.values()
+        ; reversed(<L>) ; range(<I>) ; (<I>, <I>) ; FROZEN ; y""",
+    "B": """<V> = <I> ; <V> += <I> ; c |= <I> ; n = <I> ; a, b = <I>, <I> ; a, c = <L> ; s = <S> ; t = <S>
+        ; l = <L> ; k = l = <L> ; d = <D> ; o = <O> ; s |= <S> ; t -= <S> ; s &= <S> ; t ^= <S> ; <O>.slots |= <S>
+        ; l += <R> ; <S>.add(<I>) ; t.add(i) ; <S>.discard(<I>) ; <S>.remove(<I>) ; <S>.update(<I> for i in <R>)
+        ; <S>.clear() ; <L>.append(<I>) ; <L>.extend(<I> for i in <R>) ; <L>.sort() ; <L>.clear() ; <L>[<I>] = <I>
+        ; <L>[0] += <I> ; <D>[<I>] = <I> ; d[a] = b ; <D>.clear() ; <O>.number = <I> ; <O>.number += <I>
+        ; <O>.slots = <S> ; a = l[a] = <I> ; y[<I>] = <I> ; y[:2] = y[1:] ; y = bytearray(y) ; w ^= <I> & 3
+        ; assert <C> ; <X> ; <X> || if <C>:<N> ; if <C>:<N> ; if <C>:<N>else:<N> ; for i in <R>:<M>
+        ; for i in <R>:<M> ; for i in <R>:<M>else:<N> ; for a, i in enumerate(<R>):<M> ; for i in <S>:<M> ; <W>
         ; match <I>:<K>""",
 }
 ELEMENTS = (0, 1, 2, 8, 9)
@@ -183,7 +188,7 @@ def observe_the_order(interpreter, value):
             interpreter.under(when, interpreter.sequence, leaf)
 
 
-def compare_with_cpython(seed, folder, models=8):
+def compare_with_cpython(seed, folder, models=12):
     """Return how many runs of a program were refused, failed and returned. Raises AssertionError at a mismatch."""
     file = folder / f"program{seed}.py"
     file.write_text(source := source_of(seed))

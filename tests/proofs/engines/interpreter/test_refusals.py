@@ -140,7 +140,7 @@ def test_work_has_a_budget(tmp_path, monkeypatch):
         first_ending(tmp_path / "module.py", F + "return [0 for _ in range(999) for _ in range(999)]")
 
 
-@pytest.mark.parametrize(("text", "cause"), AT_THE_IMPORT, ids=lambda text: text[:40] + str(len(text)))
+@pytest.mark.parametrize(("text", "cause"), AT_THE_IMPORT, ids=range(len(AT_THE_IMPORT)))
 def test_a_module_is_refused_before_its_import(text, cause, tmp_path):
     (tmp_path / "other.py").write_text("def helper(): pass")
     (tmp_path / "module.py").write_text(HEAD + text)
@@ -158,6 +158,7 @@ def test_a_module_is_refused_before_its_import(text, cause, tmp_path):
         (lambda folder: (folder / "vote.pyc").touch(), "no plain file"),
         (lambda folder: (folder / "vote").mkdir() or (folder / "vote" / "__init__.py").touch(), "no plain file"),
     ],
+    ids=["huge", "link", "bytecode", "subpackage"],
 )
 def test_a_file_is_refused_unread(make, cause, tmp_path):
     make(tmp_path)
