@@ -44,7 +44,7 @@ class Operators(Containers):
         kinds, other_kinds = ({kind_of(leaf) for _, leaf in options(each)} for each in (one, other))
         if function in ON_SETS and len(kinds) == 1 and kinds | other_kinds <= {*SETS}:
             return self.set_of(self.combine(function, self.items(one), self.items(other)), *kinds)
-        if function in ON_BITS and Word in kinds | other_kinds:
+        if function in ON_BITS and Word in kinds | other_kinds and bool not in kinds & other_kinds:
             cases = options(one), options(other)
             if all(isinstance(leaf, (int, Word)) for side in cases for _, leaf in side):
                 return Word([*map(ON_BITS[function], *aligned(*map(_as_word, cases)))])
@@ -166,7 +166,7 @@ class Operators(Containers):
             return Number(number.term + mask - (common if function is operator.or_ else 2 * common))
         if mask < 0:
             return Number(number.term - term_of(self._masked(operator.and_, number, ~mask)))
-        if not mask & (mask + 1):
+        if mask > 0xFF and not mask & (mask + 1):
             return Number(number.term % (mask + 1))
         places = range(mask.bit_length() + 1)
         return Word([atom(number.term / (1 << place) % 2 == 1) if mask >> place & 1 else FALSE for place in places])
