@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
-from importlib import import_module
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -131,8 +130,9 @@ class Proof:
         statement = f"This is the step {case.step}, on {counted(case.slots, f'{case.family} node')}."
         with port.imported(), scope():
             try:
-                module = import_module(f"{__package__}.induction.proof")  # only now, so that it sees the copy
-                induction = module.Induction(case.slots, case.family, port)
+                from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
+
+                induction = Induction(case.slots, case.family, port)
                 prove = partial(induction.prove, case.step)
                 answer = self._answer(Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, prove, ()), case.slots)
             except Refused as refused:

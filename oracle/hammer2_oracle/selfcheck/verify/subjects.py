@@ -29,8 +29,7 @@ SHARES: Final = {
     ("plain-port", Subject.ORIGINAL): Share(
         ("--nodes", "3"),
         200,
-        "The plain port keeps every write in any order of lock, modify, failure, resync and restart, on up to 3 nodes, "
-        "and its votes are right on up to 8",
+        "The plain port keeps every write in any order of steps and faults on up to 3 nodes, and votes rightly on 8",
         second_opinion="the induction on 5 nodes",
     ),
     ("proofs", Subject.ORIGINAL): Share(("--solver", "z3"), 30, second_opinion="cvc5"),

@@ -62,7 +62,10 @@ class PlannedNodes(Nodes):
 
 
 class Run:
-    """A client and its nodes. In ``roles``, M is a master and S a slave; m and s are soft ones."""
+    """A client of the plain port, and its nodes in memory.
+
+    In ``roles``, M is a master and S a slave; m and s are soft ones. The file is of the type DATA or INODE.
+    """
 
     nodes_class: type[PlannedNodes] = PlannedNodes
 
@@ -79,9 +82,10 @@ class Run:
         return name not in (WITH_A_LOCK if self.client.file is None else (*WITHOUT_A_LOCK, "restart"))
 
     def take(self, name: str, *arguments: Any, faults: Plan = ()) -> None:
-        """Take a step of the theorem, and check it. A write without an argument takes the next content.
+        """Take a step of the theorem with these faults, and check the theorem.
 
-        ``restart`` is the mount after a restart. After ``stop``, a node is down until ``revive``.
+        A write without an argument takes the next content, and ``restart`` is the mount after a restart.
+        After ``stop``, a node is down until ``revive``.
         """
         if name == "stop":
             self.nodes.down.add(*arguments)
@@ -141,7 +145,7 @@ class Program(NamedTuple):
     def __str__(self) -> str:
         start = f"run = Run({', '.join(map(repr, self.start))})"
         legend = [LEGEND] if any(step.faults for step in self.steps) else []
-        return "\n".join([f"from {__name__} import Run", start, *map(str, self.steps), *legend])
+        return "\n".join([f"from {__package__} import Run", start, *map(str, self.steps), *legend])
 
 
 def broken_by(program: Program, error: Exception) -> Broken:
