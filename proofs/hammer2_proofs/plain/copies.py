@@ -49,7 +49,7 @@ class _FromSource(SourceFileLoader):
 def importing(package: Path) -> Iterator[None]:
     """Meanwhile, ``hammer2_plain`` is this package. Nothing stays in its folder or in ``sys.modules``."""
     hidden = {name: sys.modules.pop(name) for name in _modules_of_the_port()}
-    attributes = {name: vars(plain).pop(name) for name in CHECKS if name in vars(plain)}
+    attributes: dict[str, object] = {name: vars(plain).pop(name) for name in CHECKS if name in vars(plain)}
     folder = str(package.absolute())
     loader = _FromSource(PACKAGE, str(package.absolute() / "__init__.py"))
     sys.path_importer_cache[folder] = FileFinder(folder, (_FromSource, [".py"]))

@@ -80,7 +80,7 @@ class Objects(Library, ABC):
         made: Value = object.__new__(kind)
         for name, value in self.bind(kind, arguments, keywords).items():
             self._require_plain_field(made, name)
-            made.__dict__[name] = value
+            object.__setattr__(made, name, value)
         return self.new(made)
 
     def replaced(self, changes: dict[str, Value], original: Value) -> Value:

@@ -241,13 +241,13 @@ class Prover:
             proved, endings = {*self._proved}, [*claim.endings, Failure(-claim.value, "", 0, "")]
             endings = [each for each in endings if implies(assumed, -each.when) not in proved]
             question = [*self._arguments.ranges, assumed, either(*[each.when for each in endings])]
-            # Many goals are quicker without the lemmas, and the others soon have a model.
-            for facts in ([], [*self._proved, *sizes.laws], sizes.definitions):
+            model = solve(question, seconds, MOSTLY_BOOLEAN)  # many goals are quicker without the lemmas
+            for facts in ([*self._proved, *sizes.laws], sizes.definitions):
                 question += facts
-                if not (found := solve(question, seconds, MOSTLY_BOOLEAN)):
-                    self._proved += dict.fromkeys(implies(assumed, -each.when) for each in endings)
-                    return None
-                model = found
+                model = model and solve(question, seconds, MOSTLY_BOOLEAN)
+            if model is None:
+                self._proved += dict.fromkeys(implies(assumed, -each.when) for each in endings)
+                return None
             first = next(place for place, each in enumerate(endings) if model.holds(each.when))
             ending = endings[first]
             if isinstance(ending, Refusal):
