@@ -81,6 +81,11 @@ class Arguments(Unknowns):
         return self._object("Cluster", **vars(self.cluster) | {"focus": self.preferred})
 
     @cached_property
+    def bare_cluster(self) -> Any:
+        """A cluster of which only the PFS may be read."""
+        return self._object("Cluster", pmp=self.pmp)
+
+    @cached_property
     def slot(self) -> Value:
         """Any slot."""
         return self.one_of(*self._slots)

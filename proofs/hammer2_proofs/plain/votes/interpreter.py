@@ -66,7 +66,8 @@ class VoteInterpreter(Interpreter):
             return Number(self.sizes.of({slot: when for when, slot in self.items(leaf)}))
         return super().length(leaf)
 
-    def _is_argument(self, leaf: Value) -> bool:
+    def is_argument(self, leaf: Value) -> bool:
+        """Return whether an object or a container is older than all calls."""
         return has_identity(leaf) and id(leaf) not in self._births
 
     def field(self, name: str, owner: Value) -> Value:
@@ -80,7 +81,7 @@ class VoteInterpreter(Interpreter):
 
         def of_leaf(leaf: Value) -> Value:
             is_indirect = self.compare(operator.eq, self.attribute(self.field("bref", leaf), "type"), BrefType.INDIRECT)
-            if not self._is_argument(leaf):
+            if not self.is_argument(leaf):
                 self.refuse("the owner of a chain that is no argument")
             above = guarded(is_indirect, [option for option in options(leaf.parent) if option[1] is not None])
             return merged([*above, (-any_of(above), leaf)])
@@ -97,7 +98,7 @@ class VoteInterpreter(Interpreter):
     def changing(self, value: Value, part: str = "") -> Condition:
         """After a change to an argument, the stored results are out of date."""
         when = super().changing(value, part)
-        self._has_changed_an_argument |= self._is_argument(value)
+        self._has_changed_an_argument |= self.is_argument(value)
         return when
 
     @contextmanager
@@ -146,11 +147,11 @@ class VoteInterpreter(Interpreter):
             self.frame, self.failures = frame, failures
 
     def _is_new_set(self, value: Value) -> bool:
-        return kind_of(value) is set and not self._is_argument(value)
+        return kind_of(value) is set and not self.is_argument(value)
 
     def _key_of(self, value: Value) -> object:
         """Return a key that two values share only if they are alike and stay so, or else None."""
-        if isinstance(value, (*CONSTANT, Number)) or self._is_argument(value):
+        if isinstance(value, (*CONSTANT, Number)) or self.is_argument(value):
             return identity(value)
         if isinstance(value, Word):
             return Word, *value.bits

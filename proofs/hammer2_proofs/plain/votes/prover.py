@@ -30,6 +30,7 @@ from hammer2_proofs.plain.votes import reference
 from hammer2_proofs.plain.votes.arguments import Arguments
 from hammer2_proofs.plain.votes.counterexample import Function, Replay, Subject, is_equation
 from hammer2_proofs.plain.votes.interpreter import VoteInterpreter
+from hammer2_proofs.plain.votes.majority import use_the_majority
 
 Names = dict[str, Value]
 
@@ -82,6 +83,7 @@ class Prover:
         self._interpreter = VoteInterpreter(port, stubs, hides_parents=hides_parents)
         if "cluster" in names:
             self._interpreter.abstract_sizes(self._arguments.pfs.types)
+            use_the_majority(self._interpreter, port, slots)
 
         self._valid = valid
         self._is_valid = self._holds(valid, self._arguments.by_name).accepts
