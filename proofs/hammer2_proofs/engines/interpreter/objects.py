@@ -140,7 +140,7 @@ class Objects(Library, ABC):
             self.refuse(f"an assignment to {name}, which is no field of {self.described(owner)}")
         self._require_plain_field(owner, name)
         if value is not vars(owner)[name]:
-            vars(owner)[name] = choose(self.changing(owner, name), value, vars(owner)[name])
+            setattr(owner, name, choose(self.changing(owner, name), value, vars(owner)[name]))
 
 
 def _class_attribute(kind: type, name: str) -> object:
