@@ -30,6 +30,7 @@ from hammer2_proofs.plain.votes import reference
 from hammer2_proofs.plain.votes.arguments import Arguments
 from hammer2_proofs.plain.votes.counterexample import Function, Replay, Subject, is_equation
 from hammer2_proofs.plain.votes.interpreter import VoteInterpreter
+from hammer2_proofs.plain.votes.majority import use_the_majority
 
 Names = dict[str, Value]
 
@@ -82,6 +83,7 @@ class Prover:
         self._interpreter = VoteInterpreter(port, stubs, hides_parents=hides_parents)
         if "cluster" in names:
             self._interpreter.abstract_sizes(self._arguments.pfs.types)
+            use_the_majority(self._interpreter, port, slots)
 
         self._valid = valid
         self._is_valid = self._holds(valid, self._arguments.by_name).accepts
@@ -241,13 +243,13 @@ class Prover:
             proved, endings = {*self._proved}, [*claim.endings, Failure(-claim.value, "", 0, "")]
             endings = [each for each in endings if implies(assumed, -each.when) not in proved]
             question = [*self._arguments.ranges, assumed, either(*[each.when for each in endings])]
-            # Many goals are quicker without the lemmas, and the others soon have a model.
-            for facts in ([], [*self._proved, *sizes.laws], sizes.definitions):
+            model = solve(question, seconds, MOSTLY_BOOLEAN)  # many goals are quicker without the lemmas
+            for facts in ([*self._proved, *sizes.laws], sizes.definitions):
                 question += facts
-                if not (found := solve(question, seconds, MOSTLY_BOOLEAN)):
-                    self._proved += dict.fromkeys(implies(assumed, -each.when) for each in endings)
-                    return None
-                model = found
+                model = model and solve(question, seconds, MOSTLY_BOOLEAN)
+            if model is None:
+                self._proved += dict.fromkeys(implies(assumed, -each.when) for each in endings)
+                return None
             first = next(place for place, each in enumerate(endings) if model.holds(each.when))
             ending = endings[first]
             if isinstance(ending, Refusal):
