@@ -3,7 +3,6 @@
 import shutil
 
 import msgspec
-import pytest
 
 from hammer2_oracle.conform.port.examination import Failed
 from hammer2_oracle.conform.port.messages import AskedCall, Done
@@ -15,13 +14,11 @@ CALL, REPLY, PLAIN = msgspec.json.Decoder(AskedCall), msgspec.json.Decoder(Done)
 
 
 def copy_of_the_port(parent, *edits):
-    """Return the folder of a copy with these edits, whose places name the port's modules."""
-    folder = shutil.copytree(PLAIN_PORT, parent / "copy", ignore=shutil.ignore_patterns("__pycache__", ".*"))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.syspath_prepend(PLAIN_PORT)
-        for module in {edit.module for edit in edits}:
-            (folder / f"{module}.py").write_text(edited_text(*(edit for edit in edits if edit.module == module)))
-    return folder
+    """Return a copy of the package, under another name and with these edits."""
+    package = shutil.copytree(PLAIN_PORT, parent / "any name", ignore=shutil.ignore_patterns("__pycache__"))
+    for file in {edit.file for edit in edits}:
+        (package / file.name).write_text(edited_text(*(edit for edit in edits if edit.file == file)))
+    return package
 
 
 def replace_once(file, old, new):

@@ -2,21 +2,19 @@
 
 import py_compile
 import re
-import shutil
 import sys
 from pathlib import Path
 
 import click
 import pytest
 
-from hammer2_proofs.engines.mutation.injection import edited_text, read_bugs
+from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.run import Proof
-from hammer2_proofs.plain.votes import goals
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
-from tests.support.port_kit import replace_once
+from tests.support.port_kit import copy_of_the_port, replace_once
 
 EDITS = read_bugs(Path(__file__).with_name("port_bugs.toml"))
 CONTRACTS = [
@@ -45,22 +43,10 @@ IN_CI = {
 }
 
 
-class ProofOfTheVotes(Proof):
-    def _goals(self, slots):
-        return goals.goals(self._port, self._original, slots)
-
-
-def copy_of_the_port(parent, *edits):
-    package = shutil.copytree(PLAIN_PORT, parent / "any name", ignore=shutil.ignore_patterns("__pycache__"))
-    for file in {edit.file for edit in edits}:
-        (package / file.name).write_text(edited_text(*(edit for edit in edits if edit.file == file)))
-    return package
-
-
 def report_on(package, slots):
     """Return the empty string after a proof."""
     try:
-        proof = ProofOfTheVotes(package)
+        proof = Proof(package)
         status = proof.run(slots)
     except Unfit as refusal:
         return "refused: " + re.fullmatch(rf"{re.escape(str(package))}/\w+\.py:\d+: (.*)", refusal.message)[1]
@@ -85,7 +71,7 @@ def test_every_function_of_the_votes_and_the_marks_is_proved_and_any_other_is_na
     (package / "helpers.py").write_text("def union(one, other):\n    return one | other\n\ndef unused():\n    pass\n")
     replace_once(package / "marks.py", "import icontract\n", "import icontract\nfrom .helpers import union\n")
     replace_once(package / "marks.py", "marks | to_mark(", "union(marks, set()) | to_mark(")
-    proof = ProofOfTheVotes(package)
+    proof = Proof(package)
     assert proof.run(2) is ExitStatus.AGREE
     left = [*proof.not_proved()]
     assert {"topology.py", "helpers.py (unused)"} <= {*left}

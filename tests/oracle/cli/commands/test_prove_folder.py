@@ -45,9 +45,25 @@ def test_a_refutation_names_the_line_of_its_theorem_and_can_be_reproduced(wrong)
 
 
 @pytest.mark.slow
-def test_the_output_of_a_module_stays_out_of_the_json(wrong):
+def test_a_module_that_would_print_is_refused_before_it_runs(wrong):
     replace_once(wrong / "marks.py", "HARD = ", "print('hello')\nHARD = ")
-    assert json.loads(prove(wrong, "--json").stdout)["status"] == 1
+    done = prove(wrong, "--json")
+    assert (done.exit_code, done.stdout, "marks.py:" in done.stderr) == (2, "", True)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old", "new", "status", "shown"),
+    [
+        ("if slot in pfs.behind:", "if False:", 1, "run.take('flush')"),
+        ("in sorted(masters):", "in masters:", 2, "failures.py:"),
+    ],
+)
+def test_the_induction_refutes_or_refuses_a_flush_that_the_votes_do_not_reach(old, new, status, shown, tmp_path):
+    folder = copy_of_the_port(tmp_path)
+    replace_once(folder / "failures.py", old, new)
+    done = prove(folder, "--slots", "2")
+    assert (done.exit_code, shown in done.output) == (status, True)
 
 
 @pytest.mark.slow

@@ -8,7 +8,6 @@ import pytest
 from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injected, read_bugs
 from hammer2_proofs.engines.mutation.pieces import replace_piece
 from hammer2_proofs.engines.smt.source import source_of
-from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_spec.replication.snapshots import may_do_without
 from tests.support.bug_kit import BUGS
 from tests.support.paths import ROOT
@@ -83,8 +82,7 @@ def test_the_lists_are_found():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("file", LISTS, ids=lambda file: file.name)
-def test_every_listed_bug_applies(file, subtests, monkeypatch):
-    monkeypatch.syspath_prepend(PLAIN_PORT)  # the edits of a copy name its files without the package
+def test_every_listed_bug_applies(file, subtests):
     for name, bug in read_bugs(file).items():
         with subtests.test(name):
             if all(edit.function for edit in bug.edits):
