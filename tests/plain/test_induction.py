@@ -55,3 +55,4 @@ def test_the_steps_run_the_operations_of_the_theorem():
     left = " ".join(proof.not_proved())
     assert [name for name in ("copy_inode", "modsync", "failures.py", "lookup_init") if name in left] == []
     assert "topology.py" in left
+    assert "drop" in left  # a lookup calls it only in a branch that these steps never take

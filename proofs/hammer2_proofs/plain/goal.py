@@ -68,7 +68,7 @@ class Answer:
         """The statement of the theorem, and the counterexample or the reason why there is none."""
         lines = [self.statement, *self.detail.splitlines()]
         if self.status is Status.REFUTED and self.kind is Kind.INDUCTION:
-            lines.insert(1, "z3 found a counterexample, and Python has executed this program, which breaks the rule:")
+            lines.insert(1, "Python has executed this program, which breaks the rule in its first line:")
         elif self.status is Status.REFUTED:
             lines.insert(1, "z3 found this counterexample, and Python has executed it:")
         return [f"    {line}" for line in lines if line]

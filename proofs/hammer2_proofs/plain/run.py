@@ -127,7 +127,7 @@ class Proof:
     def induct(self, case: Case) -> tuple[Answer, set[tuple[str, int]]]:
         """Return the answer to a goal of the induction, and the lines that it covers. Raises Unfit."""
         port = self._port
-        statement = f"This is the step {case.step}, on {counted(case.slots, f'{case.family} node')}."
+        statement = f"z3 has examined the step {case.step} on {counted(case.slots, f'{case.family} node')}."
         with port.imported(), scope():
             try:
                 from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
@@ -139,7 +139,7 @@ class Proof:
                 raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
             except ImportError as error:
                 raise Unfit(port.package, 1, f"the theorem cannot use this copy: {error}") from None
-            return answer, {(file, line) for file, line, _ in induction.interpreter.visited}
+            return answer, induction.reached
 
     def theorems(self, slots: int) -> list[Answer]:
         """Return the answers on the votes and the marks for one number of slots."""

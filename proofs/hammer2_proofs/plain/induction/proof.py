@@ -21,6 +21,8 @@ from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_proofs.plain.sequences.theorem import WITH_A_LOCK, WITHOUT_A_LOCK, Client
 
 START: Final = "start"
+COVERAGE_SLOTS: Final = 2
+"""Two nodes reach every function that more would, and cost little."""
 OPTIONS: Final = (("relevancy", 0), ("arith.solver", 2))
 """The older solver for arithmetic is the quicker one on these queries, which only compare numbers."""
 
@@ -31,10 +33,12 @@ class Induction:
     def __init__(self, slots: int, family: str, port: Port) -> None:
         self._family, self._slots, self._port = Family[family.upper()], slots, port
         self._seconds = 0.0
+        self.reached: set[tuple[str, int]] = set()
+        """The files and lines of the port that the proved runs pass."""
         self._template = self._new_template()
         self._chances: list[Chance] = []
-        self.interpreter = Counting({Nodes.happens: self._happens}, slots)
-        self.interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}  # their bodies run here too
+        self._interpreter = Counting({Nodes.happens: self._happens}, slots)
+        self._interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}  # their bodies run here too
 
     def prove(self, name: str, seconds: float) -> str | None:
         """Prove the start or a step. Return None, or a program that breaks the theorem. Raises Undecided."""
@@ -70,12 +74,21 @@ class Induction:
 
         endings = self._endings(step, after, *arguments) + self._endings(check_invariant, after)
         endings += misfits(before, after, "client")
-        known += self.interpreter.lemmas(template.masters)
+        known += self._interpreter.lemmas(template.masters)
         found = self._first(known, endings)
         if found is None:
+            if self._slots <= COVERAGE_SLOTS:
+                self._note_the_reached_lines(known)
             return None
         known += [*(-ending.when for ending in endings[: endings.index(found)]), found.when]
         return Counterexample(name, template, before, arguments, self._chances, found).report(known, self._seconds)
+
+    def _note_the_reached_lines(self, known: list[Condition]) -> None:
+        """The interpreter also visits branches that no run can take, and a proof says nothing about those."""
+        visits = [visit for visit in self._interpreter.visited if self._port.has(visit[0])]
+        while model := solve([*known, either(*[path for _, _, path in visits])], self._seconds, OPTIONS):
+            self.reached |= {(file, line) for file, line, path in visits if model.holds(path)}
+            visits = [visit for visit in visits if visit[:2] not in self.reached]
 
     def _first(self, known: list[Condition], endings: list[Ending]) -> Ending | None:
         """Return the first ending that a run can have. Raises Unfit if that is a refusal."""
@@ -93,6 +106,6 @@ class Induction:
         return boolean(self._chances[-1].answer)
 
     def _endings(self, function: Any, *arguments: Value) -> list[Ending]:
-        self.interpreter.failures = []
-        self.interpreter.under(TRUE, self.interpreter.call, function, *arguments)
-        return self.interpreter.failures
+        self._interpreter.failures = []
+        self._interpreter.under(TRUE, self._interpreter.call, function, *arguments)
+        return self._interpreter.failures

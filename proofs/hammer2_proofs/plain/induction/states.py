@@ -42,6 +42,7 @@ class Template(Unknowns):
         self._family, self._slots = family, range(slots)
         self._roles = [self.one_of(*family.value) for _ in self._slots]
         self._stored_count = self.one_of(*STORED_COUNTS)
+        self._file_type = self.one_of(*FILE_TYPES)
         self.masters = [options(role)[0][0] for role in self._roles]
         """The condition that each node is a master."""
         self._letters: list[tuple[Number, Number]] = []
@@ -80,7 +81,7 @@ class Template(Unknowns):
         """Return the template."""
         client, slots = self.any_start(BrefType.DATA), self._slots
         nodes, pfs = client.nodes, client.nodes.pfs
-        nodes.file_type, nodes.root.error = self.one_of(*FILE_TYPES), self.one_of(*ERRORS)
+        nodes.file_type, nodes.root.error = self._file_type, self.one_of(*ERRORS)
         pfs.tid, nodes.volume_tids = self.any_tid(), [self.any_tid() for _ in slots]
         pfs.behind, client.sound, client.unread, client.renewed = (self.subset(slots) for _ in range(4))
         client.keepers, client.electors = self.subset(slots), self.subset(slots)
@@ -117,7 +118,7 @@ class Template(Unknowns):
 
     def plain(self) -> list[Condition]:
         """Return conditions that make a counterexample easy to read, the most important first."""
-        wishes = [*self.masters, options(self._stored_count)[len(self._slots)][0]]
+        wishes = [*self.masters, options(self._stored_count)[len(self._slots)][0], options(self._file_type)[0][0]]
         for letter, flags in self._letters:
             wishes += [atom(flags.term == OpFlag.DIRECTDATA), both(atom(letter.term >= 1), atom(letter.term <= 9))]
         return wishes + [both(atom(tid.term % EPOCH <= 9), atom(tid.term <= 9 * EPOCH)) for tid in self._tids]

@@ -204,7 +204,7 @@ class Nodes:
             self.store(slot, Disk(tid, tid, self.buffers[slot]))
             file.flags &= ~ChainFlag.MODIFIED
             file.bref.mirror_tid = tid
-            self._root(slot).bref.mirror_tid = tid
+            self.root_of(slot).bref.mirror_tid = tid
         return Error.IO if self.fails(slot, Fault.FLUSH_REPLY) else 0
 
     def copy(self, source: int, slot: int) -> int:
@@ -221,7 +221,7 @@ class Nodes:
         self.wait()
         if self.fails(slot, Fault.REMOUNT):
             return Error.IO
-        self._root(slot).error = self.files[slot].error = Error.IO  # a load takes no lock, so they need it now
+        self.root_of(slot).error = self.files[slot].error = Error.IO  # a load takes no lock, so they need it now
         self.files[slot] = self._new_file(slot)
         self.buffers[slot] = self.disks[slot].content
         self.remounted.add(slot)
@@ -229,7 +229,7 @@ class Nodes:
 
     def root_tid(self, slot: int) -> int:
         """Return the tid of a node's root."""
-        return self._root(slot).bref.mirror_tid
+        return self.root_of(slot).bref.mirror_tid
 
     def volume_tid(self, slot: int) -> int:
         """Return the tid of a node's volume header."""
@@ -252,7 +252,7 @@ class Nodes:
         if self.fails(slot, Fault.RESTAMP):
             return Error.IO
         self.store(slot, Disk(tid, disk.file_tid, disk.content))
-        self._root(slot).bref.mirror_tid = tid
+        self.root_of(slot).bref.mirror_tid = tid
         return Error.IO if self.fails(slot, Fault.RESTAMP_REPLY) else 0
 
     def store(self, slot: int, disk: Disk) -> None:
@@ -260,7 +260,8 @@ class Nodes:
         self.disks[slot] = disk
         self.volume_tids[slot] = max(self.volume_tids[slot], disk.tid)
 
-    def _root(self, slot: int) -> Chain:
+    def root_of(self, slot: int) -> Chain:
+        """Return a node's present root."""
         root = self.root.array[slot].chain
         assert root is not None, "the root's cluster must keep every node"
         return root

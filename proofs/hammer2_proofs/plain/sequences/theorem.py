@@ -54,6 +54,7 @@ class Client:
             assert node in self.sound or node in nodes.pfs.behind, "a node that is not sound must be marked"
             assert node not in self.sound or node not in nodes.pfs.behind, "a sound node must not be marked"
             assert self.file is not None or not nodes.files[node].locks, "no lock may be left"
+            assert not nodes.root_of(node).locks, "no lock of a root may be left"
         for one in nodes.disks:
             for other in nodes.disks:
                 assert one.tid != other.tid or one.content == other.content, "a tid must have only one content"
@@ -171,7 +172,7 @@ class Client:
             newest = {node for node in voters if all(tids[node] >= tids[other] for other in voters)}
         self.sound = newest - nodes.having(Fault.RESTAMP, Fault.RESTAMP_REPLY)
         self.sound -= nodes.having(Fault.DISCONNECT) & nodes.pfs.behind  # it had nothing to lose, so either is right
-        assert (error == 0) == bool(self.sound), "a mount must succeed exactly if enough masters work"
+        assert (error == 0) == bool(self.sound), "a mount must succeed exactly if it leaves a newest voter sound"
 
         for node in sorted(self.sound):
             self.expected = nodes.content(node)
