@@ -111,3 +111,16 @@ def test_the_tutorial_breaks_the_vote_and_loses_a_write(tmp_path):
     assert "run.take(" in run("/bin/sh", "-c", failing).stdout
     assert run(sys.executable, "-c", program).returncode == 0
     assert "lacks the last write" in run(sys.executable, "-c", program, folder=tmp_path / "unmarked").stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("check", [("run_machine", 0, 100), ("run_search", ("MM",))])
+def test_an_endless_loop_is_a_failure(check, tmp_path):
+    edit = {"file": "failures.py", "old": "    pfs.tid += 1\n", "new": "    while True:\n        pass\n"}
+    assert "failures.py" in report_of(edited_copy(tmp_path, edit), *check)
+
+
+@pytest.mark.slow
+def test_a_broken_contract_is_named_in_the_first_line(tmp_path):
+    edit = {"file": "marks.py", "old": "nodes - took if took else touched", "new": "nodes"}
+    assert report_of(edited_copy(tmp_path, edit), "run_search", ("MM",)).startswith("no_mark_is_needless\n")

@@ -15,7 +15,6 @@ import click
 from hammer2_proofs.engines.interpreter.circuit import Undecided, scope
 from hammer2_proofs.engines.interpreter.limits import Refused
 from hammer2_proofs.engines.smt.obligations import Status
-from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Answer, Goal, Kind
 from hammer2_proofs.plain.sequences.theorem import AT_ANY_TIME, WITH_A_LOCK, WITHOUT_A_LOCK
@@ -131,14 +130,14 @@ class Proof:
         with port.imported(), scope():
             try:
                 from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
-
+            except (ImportError, AttributeError) as error:
+                raise click.ClickException(f"{port.package}: the theorem cannot use this copy: {error}") from None
+            try:
                 induction = Induction(case.slots, case.family, port)
                 prove = partial(induction.prove, case.step)
                 answer = self._answer(Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, prove, ()), case.slots)
             except Refused as refused:
                 raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
-            except ImportError as error:
-                raise Unfit(port.package, 1, f"the theorem cannot use this copy: {error}") from None
             return answer, induction.reached
 
     def theorems(self, slots: int) -> list[Answer]:

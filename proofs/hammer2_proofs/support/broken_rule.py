@@ -59,7 +59,10 @@ def _raises_for_its_caller(frame: FrameType) -> bool:
 
 def rule_broken_by(error: BaseException) -> str:
     """Name the invariant or contract that an error reports. Any other error is a crash of the code under test."""
-    headline = str(error).partition("\n")[0].removesuffix(":")
+    headline, _, rest = str(error).partition("\n")
+    if headline.startswith("File ") and isinstance(error, AssertionError):  # icontract names a contract's place first
+        headline = rest.partition("\n")[0].partition(": ")[0]
+    headline = headline.removesuffix(":")
     if isinstance(error, AssertionError) and headline:  # icontract's ViolationError is one too
         return headline
     return f"{NO_CRASH}: {type(error).__name__}: {headline}".removesuffix(": ")

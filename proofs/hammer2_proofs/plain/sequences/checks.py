@@ -13,8 +13,9 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_plain import vote
 from hammer2_proofs.plain.sequences.machine import PlainMachine
-from hammer2_proofs.plain.sequences.program import broken_by
+from hammer2_proofs.plain.sequences.program import STEP_SECONDS, Plan, broken_by
 from hammer2_proofs.plain.sequences.search import Search
+from hammer2_proofs.support.cpu_timer import cpu_limit
 
 RUNS: Final = 150
 SMALL_CLUSTERS: Final = ("M", "MM", "SM", "sm", "mm")
@@ -33,6 +34,10 @@ Check = Callable[[], str]
 """It returns a line for the user, or raises Broken."""
 
 
+class _Failed(BaseException):
+    """Carries a report past Hypothesis, which would run the failure again if it were an Exception."""
+
+
 def machine_checks(seed: int, deep: bool) -> list[Check]:
     """Return the runs of the machine."""
     return [partial(run_machine, seed, RUNS * 20 if deep else RUNS)]
@@ -49,17 +54,19 @@ def search_checks(deep: bool) -> list[Check]:
 
 def run_machine(seed: int, runs: int) -> str:
     """Run the machine."""
-    machines: list[PlainMachine] = []
 
-    @hypothesis.seed(seed)
-    class Remembered(PlainMachine):
-        def teardown(self) -> None:
-            machines[:] = [self]
+    class Reporting(PlainMachine):
+        def take(self, name: str, *nodes: int, faults: Plan = ()) -> None:
+            try:
+                super().take(name, *nodes, faults=faults)
+            except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
+                raise _Failed(broken_by(self.program, error)) from None
 
     try:
-        run_state_machine_as_test(Remembered, settings=settings(SETTINGS, max_examples=runs))
-    except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
-        raise broken_by(machines[0].program, error) from None
+        with cpu_limit(STEP_SECONDS):
+            run_state_machine_as_test(hypothesis.seed(seed)(Reporting), settings=settings(SETTINGS, max_examples=runs))
+    except _Failed as failed:
+        raise failed.args[0] from None
     return f"Tested by the machine: {runs:,} runs on one to eight nodes, with seed {seed}"
 
 
@@ -67,7 +74,7 @@ def run_search(clusters: tuple[str, ...], file_type: str = "DATA", faults_per_no
     """Search some clusters to their fixed points."""
     started, counts = time.process_time(), []
     # The contracts of this vote are proved, and would take most of the time.
-    with patch.object(vote, "decide", inspect.unwrap(vote.decide)):
+    with patch.object(vote, "decide", inspect.unwrap(vote.decide)), cpu_limit(STEP_SECONDS):
         for roles in clusters:
             states = sum(1 for _ in Search(roles, file_type, faults_per_node).states())
             counts.append(f"{states:,} states of {roles}")

@@ -9,6 +9,7 @@ from hammer2_plain.structures import EPOCH
 from hammer2_proofs.plain.sequences.nodes import JUNK, Disk, Fault, Nodes, content_of
 from hammer2_proofs.plain.sequences.theorem import WITH_A_LOCK, WITHOUT_A_LOCK, Client
 from hammer2_proofs.support.broken_rule import first_frames, identity_of, rule_broken_by
+from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.shrinking import shrink, without_blocks
 from hammer2_spec.vocabulary import BrefType, ChainFlag, PfsType
 
@@ -18,6 +19,8 @@ FAILING_WHILE_DOWN: Final = (
     *(Fault.REMOUNT, Fault.PROMISE, Fault.RESTAMP),
 )
 
+STEP_SECONDS: Final = 5
+"""The CPU time for one step, which takes milliseconds unless it has an endless loop."""
 LEGEND: Final = "# A fault is (node, kind, n), and comes at its nth chance in that step."
 
 Plan = tuple[tuple[int, str, int], ...]
@@ -97,6 +100,7 @@ class Run:
             name, arguments = "mount", (name == "restart",)
         elif name == "write" and not arguments:
             arguments = (content_of(self.client.attempted[0] + 1),)
+        restart_cpu_limit()
         self.nodes.expect(faults)
         getattr(self.client, name)(*arguments)
         self.client.check()
@@ -126,9 +130,10 @@ class Program(NamedTuple):
         """Take the steps that are possible. Return the last state, and the error that has ended the run."""
         run = Run(*self.start)
         try:
-            for name, arguments, faults in self.steps:
-                if run.allows(name):
-                    run.take(name, *arguments, faults=faults)
+            with cpu_limit(STEP_SECONDS):
+                for name, arguments, faults in self.steps:
+                    if run.allows(name):
+                        run.take(name, *arguments, faults=faults)
         except (Exception, SystemExit) as error:  # noqa: BLE001 - a user's copy may raise anything
             return run, error if isinstance(error, Exception) else RuntimeError(f"the port calls exit({error})")
         return run, None
@@ -143,7 +148,8 @@ class Program(NamedTuple):
                 yield self._replace(steps=steps)
 
     def __str__(self) -> str:
-        start = f"run = Run({', '.join(map(repr, self.start))})"
+        named = zip(("", "file_type=", "nmasters="), self.start, strict=False)
+        start = f"run = Run({', '.join(f'{name}{value!r}' for name, value in named)})"
         legend = [LEGEND] if any(step.faults for step in self.steps) else []
         return "\n".join([f"from {__package__} import Run", start, *map(str, self.steps), *legend])
 
@@ -155,6 +161,8 @@ def broken_by(program: Program, error: Exception) -> Broken:
         _, other = candidate.execute()
         return other is not None and identity_of(other) == identity_of(error)
 
+    if isinstance(error, TimeoutError):  # each try would take as long again
+        return Broken("\n".join(["every step must end", str(program), first_frames(error)]))
     if not fails(program):
         cause = "The port has state outside its arguments: this program has failed once, and now it does not."
         return Broken("\n".join([rule_broken_by(error), cause, str(program), first_frames(error)]))

@@ -1,13 +1,14 @@
 """The theorem: one client takes these steps in any order, with any faults, and no assertion ever fails.
 
-- A read returns the last write that stands, and no restart undoes a write that was flushed or read.
-- A call succeeds exactly if a quorum is sound.
+- A read returns the last write that stands. A mount can lose unflushed writes, but none that a quorum has stored.
+- A call succeeds exactly if a quorum is sound. Under a lock, only the masters that it could read count.
 - The port marks exactly the nodes that are not sound.
 
 A node is *sound* until it has a fault that can cost it a write, or misses a write. A resync or a mount makes it sound
-again. This file follows that from the faults, and calls nothing in the port to do so.
+again. This file follows that from the faults, and not from the marks, except in one line of ``mount``.
 
-z3 proves this text, and the machine and the search run it. The chain layer is nodes.py.
+A run is any sequence of the methods that the three tuples below name, with ``check`` after each. z3 proves this text,
+and the machine and the search run it. The chain layer, nodes.py, decides the faults and records them.
 The nodes are masters and slaves, or else soft masters and soft slaves. Each write has a greater content than the last.
 """
 
@@ -23,6 +24,14 @@ WITH_A_LOCK = ("write", "unlock")
 WITHOUT_A_LOCK = ("look_up", "lock_kept", "flush", "resync", "mount", "raise_epoch")
 
 HARMFUL = (Fault.DISCONNECT, Fault.MODIFY, Fault.FLUSH, Fault.FLUSH_REPLY, Fault.REMOUNT)
+"""After these, the client cannot know what the node holds. A failed load or copy leaves it as it was."""
+
+PORT = (
+    *(lookups.lookup_init, lookups.lookup, lookups.lookup_done, locking.copy, locking.unlock),
+    *(writes.modify, accessors.wdata, writes.modsync, accessors.rdata),
+    *(failures.disconnect, failures.flush, failures.resync, failures.mount),
+)
+"""The functions that the steps call. A copy that lacks one fails here, at the import."""
 
 
 class Client:
@@ -38,9 +47,11 @@ class Client:
         self.renewed: set[int] = set()  # those that have new chains, which the kept cluster lacks
         self.attempted = FIRST_CONTENT  # the last write
         self.expected = FIRST_CONTENT  # the last one that stands
-        self.durable = FIRST_CONTENT  # the last one that a quorum of sound masters has had on its disks
-        self.obsolete = FIRST_CONTENT  # the last one before that moment; only ``durable`` and later ones may return
-        self.keepers, self.electors = self.masters(), self.masters()  # for invariant.py: the last quorums
+        # A mount may show ``durable`` or a write after ``obsolete``. Between the two are writes that a mount has lost.
+        self.durable = FIRST_CONTENT  # what a quorum of sound masters has last had on its disks
+        self.obsolete = FIRST_CONTENT  # the last write at that moment
+
+        self.keepers, self.electors = self.masters(), self.masters()  # only invariant.py reads these two quorums
 
     def check(self) -> None:
         """End a step. This holds after each one."""
@@ -114,10 +125,10 @@ class Client:
 
         error = writes.modsync(nodes, self.file)
         if self.is_quorum(self.writers()):
-            self.sound -= nodes.having(Fault.EVICT)
+            self.sound -= nodes.having(Fault.EVICT)  # they have no data to copy the edit into
             took = self.writers()
         else:
-            took = self.writers() & {focus}
+            took = self.writers() & {focus}  # nothing is copied, but the client has edited the focus itself
         assert (error == 0) == self.is_quorum(took), "modsync must succeed exactly if a quorum is sound"
         if took:  # a refused write stands too, if a sound master has it
             self.sound, self.expected = took, content
@@ -171,12 +182,13 @@ class Client:
             self.electors = voters
             newest = {node for node in voters if all(tids[node] >= tids[other] for other in voters)}
         self.sound = newest - nodes.having(Fault.RESTAMP, Fault.RESTAMP_REPLY)
-        self.sound -= nodes.having(Fault.DISCONNECT) & nodes.pfs.behind  # it had nothing to lose, so either is right
+        # A node that disconnects during a mount has no write to lose, so the port may leave it marked or not.
+        self.sound -= nodes.having(Fault.DISCONNECT) & nodes.pfs.behind
         assert (error == 0) == bool(self.sound), "a mount must succeed exactly if it leaves a newest voter sound"
 
         for node in sorted(self.sound):
             self.expected = nodes.content(node)
-            assert self.may_return(self.expected), "a mount must not undo what was flushed or read"
+            assert self.may_return(self.expected), "a mount must not undo what a quorum has stored"
         self.note_disks()
 
     # What happens to a client

@@ -84,3 +84,12 @@ def test_a_file_of_the_port_or_an_empty_folder_is_refused(tmp_path):
     for source in (PLAIN_PORT / "vote.py", tmp_path):
         done = prove(source)
         assert (done.exit_code, done.stdout, len(done.stderr.splitlines())) == (2, "", 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("command", ["prove --slots 1 --source", "test"])
+def test_a_copy_without_a_function_of_the_theorem_is_refused(command, tmp_path):
+    folder = copy_of_the_port(tmp_path)
+    replace_once(folder / "failures.py", "def resync(", "def repair(")
+    done = CliRunner().invoke(main, [*command.split(), str(folder)])
+    assert (done.exit_code, len(done.stderr.splitlines()), "resync" in done.stderr) == (2, 1, True)
