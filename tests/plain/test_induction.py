@@ -1,12 +1,15 @@
 """The induction proves no wrong copy, refutes with a program, and says when its invariant is only too weak."""
 
+from contextlib import suppress
+
 import pytest
 
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.run import Case, Proof, cases_for
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
-from tests.plain.wrong_copies import WRONG_COPIES, edited_copy
+from tests.plain.wrong_copies import MISREADABLE_COPIES, WRONG_COPIES, edited_copy
 
 pytestmark = pytest.mark.slow
 
@@ -18,8 +21,8 @@ IN_CI = {
 
 
 def answer_on(folder, edit):
-    family = "soft" if edit["old"].startswith("len(tids)") else "hard"
-    return Proof(edited_copy(folder, edit)).induct(Case(edit.get("nodes", 3), family, edit["step"]))[0]
+    case = Case(edit.get("nodes", 3), edit.get("family", "hard"), edit["step"])
+    return Proof(edited_copy(folder, edit)).induct(case)[0]
 
 
 @pytest.mark.parametrize(
@@ -34,6 +37,16 @@ def test_a_wrong_copy_is_refuted_by_a_program_that_the_port_passes(name, tmp_pat
     program = [line for line in answer.detail.splitlines() if line.startswith(("from ", "run"))]
     assert 2 < len(program) <= 15
     exec("\n".join(program), {})  # noqa: S102 - our own output
+
+
+@pytest.mark.parametrize("name", MISREADABLE_COPIES)
+def test_only_a_harmless_rewrite_is_proved(name, tmp_path):
+    edit = MISREADABLE_COPIES[name]
+    if name.startswith("harmless"):
+        assert answer_on(tmp_path, edit).status is Status.PROVED
+    else:
+        with suppress(Unfit):
+            assert answer_on(tmp_path, edit).status is Status.REFUTED
 
 
 @pytest.mark.long
