@@ -51,7 +51,7 @@ class Interpreter(Statements):
         if function is dataclasses.replace and len(arguments) == 1:
             return self.each(partial(self.replaced, keywords), *arguments)
         if isinstance(function, FunctionType):
-            bare = function.__wrapped__ if function.__code__ is CHECKER else function  # type: ignore[attr-defined]
+            bare = vars(function)["__wrapped__"] if function.__code__ is CHECKER else function
             if not isinstance(bare, FunctionType):
                 self.refuse("a contract on something that is no function")
             names = self.bind(bare, arguments, keywords)

@@ -114,7 +114,7 @@ class Objects(Library, ABC):
         if type(shared) is property:
             return self.call(shared.fget, owner)
         if isinstance(owner, tuple):
-            if name in type(owner)._fields:  # type: ignore[attr-defined]
+            if name in type(owner)._fields:  # type: ignore[attr-defined]  # it is a named tuple
                 return getattr(owner, name)
             if name == "_replace" or shared is getattr(tuple, name, None):
                 return Method(owner, name)

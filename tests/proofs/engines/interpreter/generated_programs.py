@@ -193,7 +193,7 @@ def compare_with_cpython(seed, folder, models=12):
     file = folder / f"program{seed}.py"
     file.write_text(source := source_of(seed))
     module = {"__name__": __name__}
-    exec(compile(source, file, "exec"), module)  # noqa: S102
+    exec(compile(source, file, "exec"), module)  # noqa: S102 - our own text
     rng, outcomes = random.Random(seed), Counter()
     with scope():
         unknowns, interpreter = Unknowns(), Interpreter({})

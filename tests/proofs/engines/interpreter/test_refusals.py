@@ -105,7 +105,7 @@ def marked_line(text):
 def first_ending(file, text):
     file.write_text(text)
     module, unknowns, interpreter = {"__name__": __name__}, Unknowns(), Interpreter({})
-    exec(compile(text, file, "exec"), module)  # noqa: S102
+    exec(compile(text, file, "exec"), module)  # noqa: S102 - our own text
     with scope():
         interpreter.under(TRUE, interpreter.call, module["f"], unknowns.subset(range(3)), unknowns.number())
         return next((each for each in interpreter.failures if solve([each.when], 10)), None)
