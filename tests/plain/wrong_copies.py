@@ -15,6 +15,6 @@ def edited_copy(folder, edit):
     """Write a package with an edit into a folder, and return it."""
     package = shutil.copytree(PLAIN_PORT, folder / "hammer2_plain", ignore=shutil.ignore_patterns("__pycache__"))
     file = package / edit["file"]
-    for old, new in edit.get("edits") or [(edit["old"], edit["new"])]:
+    for old, new in edit.get("pairs") or [(edit["old"], edit["new"])]:
         replace_once(file, old, new)
     return package
