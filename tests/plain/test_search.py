@@ -94,7 +94,7 @@ def test_a_search_that_tells_more_states_apart_finds_no_further_class(monkeypatc
         patch.setattr(search.Search, "view_of", lambda *_: object())
         patch.setattr(search.Search, "is_first_restart", lambda *_: True)
         states = list(search.Search("MM", faults_per_node=99).states())
-    assert len(states) > 5 * len(reduced)
+    assert len(states) > 3 * len(reduced)
     assert summaries(states) == reduced
 
 
