@@ -70,10 +70,10 @@ class Proof:
             pass
 
     def run(self, slots: int, announce: Callable[[str], object] = lambda _: None) -> ExitStatus:
-        """Prove all goals for up to so many slots. Raises Unfit."""
+        """Prove the goals on the votes for up to so many slots. Raises Unfit."""
         with self._port.imported(), scope():
             try:
-                for goal in self._goals(slots):
+                for goal in votes.goals(self._port, self._original, slots):
                     announce(f"{goal.function}: {goal.theorem}, up to {slots} slots")
                     self.answers.append(answer := self._answer(goal, slots))
                     if answer.status is not Status.PROVED:
@@ -82,10 +82,6 @@ class Proof:
             except Refused as refused:
                 raise self._port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
         return ExitStatus.AGREE
-
-    def _goals(self, slots: int) -> Iterator[Goal]:
-        """Yield the goals while the copy is imported. Each may rest on the earlier ones."""
-        yield from votes.goals(self._port, self._original, slots)
 
     def _answer(self, goal: Goal, slots: int) -> Answer:
         started = time.process_time()
