@@ -108,7 +108,7 @@ def _replay_vote(
                 port.unanswered(case, error),
                 str(error),
             )
-        unchecked = "; ".join(map(str, port.restrictions()))
+        unchecked = "; ".join(restriction.what for restriction in port.restrictions(()))
     if not divergence.stable:
         return ReplayOutcome.OPEN, None, f"it failed intermittently, and passed {TRIES} tries"
     return ReplayOutcome.FIXED, None, unchecked

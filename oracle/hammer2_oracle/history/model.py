@@ -134,6 +134,8 @@ class History:
     faults: list[Fault] = field(default_factory=list, init=False)
     initial: Value = None
     """The value of every key before the first operation."""
+    misordered: tuple[int, int] | None = field(default=None, init=False)
+    """Two lines of the file, an invocation and a completion, that its field ``time`` puts in the other order."""
 
     def __post_init__(self) -> None:
         _value(self.initial)

@@ -5,10 +5,12 @@ Clojure's data notation. Both formats yield dictionaries, which ``_record`` vali
 speed. From the first irregular block on, it is decoded event by event, so that an error can name its line.
 """
 
+import math
 import os
 import re
 from collections.abc import Iterator
 from contextlib import suppress
+from datetime import UTC, datetime
 from itertools import chain, islice
 from typing import Any, Final
 
@@ -23,6 +25,7 @@ from hammer2_oracle.history.model import (
     TOKEN_LIMIT,
     History,
     MalformedEvent,
+    Opaque,
     Value,
     arguments,
     literal,
@@ -88,17 +91,54 @@ def read_history(
     history = History(initial)
     compared = not edn if compared is None else compared
     empty_is_absent = bool(edn) and initial != ""
+    times = _Times()
     for line, event in islice(events, EVENT_LIMIT):
         try:
             _record(history, event, line, compared, empty_is_absent)
         except MalformedEvent as error:
             place, cause = _other_model(chain([(line, event)], events)) or (line, str(error))
             raise Unreadable(file.file, place, None, cause) from None
+        if isinstance(event, dict) and "time" in event and not history.misordered:
+            history.misordered = times.contradiction(event, line)
     for line, _ in events:
         raise Unreadable(file.file, line, None, f"more than {EVENT_LIMIT:,} events; split the history by key")
     if not history.operations:
         raise file.unreadable_file("has no client operations, expected at least one")
     return history
+
+
+class _Times:
+    """Compares the times of events with their order. Only that of an invocation and a completion affects a verdict."""
+
+    def __init__(self) -> None:
+        self._latest = dict.fromkeys(("invocation", "completion"), (-math.inf, 0))
+        """The highest time so far, with its line."""
+
+    def contradiction(self, event: dict[str, Any], line: int) -> tuple[int, int] | None:
+        """Note a valid event. Return an earlier line and this one, if their times have the other order."""
+        time = _as_number(event["time"])
+        if time is None or event["type"] == "info" or event["process"] == NEMESIS:
+            return None
+        own, other = ("invocation", "completion") if event["type"] == "invoke" else ("completion", "invocation")
+        self._latest[own] = max(self._latest[own], (time, line))
+        latest, its_line = self._latest[other]
+        return (its_line, line) if time < latest else None
+
+
+def _as_number(time: object) -> float | None:
+    """Read a number or an ISO 8601 timestamp. Integers stay exact, because they are often nanoseconds."""
+    if isinstance(time, int | float):
+        return time
+    if isinstance(time, str | Opaque):
+        for read in (int, float, _timestamp):
+            with suppress(ValueError):
+                return read(str(time))
+    return None
+
+
+def _timestamp(text: str) -> float:
+    moment = datetime.fromisoformat(text)
+    return moment.replace(tzinfo=moment.tzinfo or UTC).timestamp()
 
 
 def _other_model(events: Events) -> tuple[int, str] | None:

@@ -36,6 +36,16 @@ class Scope(NamedTuple):
         return self.processes.isdisjoint(other.processes) and not self.keys.isdisjoint(other.keys)
 
 
+def shows_a_change(history: History) -> bool:
+    """Test whether some answer rules out that its key still had the initial value."""
+    for operation in history.operations:
+        if operation.observes:
+            compared = operation.value if operation.f == "read" else operation.expected
+            if (compared == history.initial) == (operation.outcome == "mismatch"):
+                return True
+    return False
+
+
 def restrictions(scopes: Sequence[Scope], accepted: Collection[str]) -> Iterator[Restriction]:
     """Yield the restrictions of a run that checked these histories one by one."""
     if sequential := [scope.name for scope in scopes if scope.is_sequential]:

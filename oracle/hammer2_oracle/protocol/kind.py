@@ -23,7 +23,7 @@ from hammer2_oracle.protocol.verdict import (
     wrong_start,
 )
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, from_the_root
-from hammer2_oracle.terminal.restrictions import Restriction
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
 from hammer2_oracle.terminal.words import counted
 from hammer2_spec.original.semantics import Semantics
 
@@ -47,11 +47,11 @@ def judge(
             yield i, differences(rules, trace, stop)
 
 
-def _restrictions(trace: ProtocolTrace, _accepted: Collection[str]) -> Iterator[Restriction]:
+def _restrictions(trace: ProtocolTrace, accepted: Collection[str]) -> Iterator[Restriction]:
     if any(event.action is None for event in trace.events):
-        yield Restriction("any action is accepted where an event names none")
-    if not any(event.seen for event in trace.events):
-        yield Restriction("no state is compared where a trace observes none")
+        yield unless_accepted("any action is accepted where an event names none", Gap.NO_ACTIONS, accepted)
+    if trace.events and not any(event.seen for event in trace.events):
+        yield unless_accepted("no state is compared where a trace observes none", Gap.NO_STATES, accepted)
 
 
 def draw(trace: ProtocolTrace, _: Sequence[Difference]) -> list[str]:

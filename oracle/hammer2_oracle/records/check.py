@@ -74,8 +74,8 @@ class Tally:
     unreadable_places: Counter[str] = field(default_factory=Counter)
     """The number of unreadable places in each file."""
     interrupted: bool = False
-    decisions: set[str] = field(default_factory=set)
-    """The functions that the records belong to."""
+    decisions: dict[str, Semantics | Repairs] = field(default_factory=dict)
+    """The functions that the records belong to, with the repairs that they were compared under."""
     options: tuple[str, ...] = ()
     """Further options that a command needs to repeat this check."""
     restrictions: list[Restriction] = field(default_factory=list)
@@ -155,7 +155,7 @@ def check(
                     for row in batch:
                         tally.note(Unreadable(row.file, row.line, None, str(error)))
                     continue
-                tally.decisions.add(batch[0].kind.decision)
+                tally.decisions[batch[0].kind.decision] = applied
                 tally.records += len(batch)
                 judged = 0
                 agreeing = dict(enumerate(batch))

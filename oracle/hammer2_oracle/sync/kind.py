@@ -17,7 +17,7 @@ from hammer2_cluster.upstream.sync.host import Halt, Host
 from hammer2_cluster.upstream.sync.thread import synchronize
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, from_the_root
 from hammer2_oracle.sync.records import SyncRecord, decode, row_of
-from hammer2_oracle.terminal.restrictions import Restriction
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
 from hammer2_spec.upstream.sync.notation import entry_text
 from hammer2_spec.upstream.sync.repairs import Repairs
 from hammer2_spec.upstream.sync.runs import Case, Outcome, Tree
@@ -58,10 +58,10 @@ def _compare(record: SyncRecord, case: Case, repairs: Repairs) -> list[Differenc
     return [difference for difference in differences(expected, got) if difference.field in fields]
 
 
-def _restrictions(record: SyncRecord, _accepted: Collection[str]) -> Iterator[Restriction]:
-    for field in Outcome._fields:
+def _restrictions(record: SyncRecord, accepted: Collection[str]) -> Iterator[Restriction]:
+    for field, gap in (("log", Gap.NO_LOG), ("tree", Gap.NO_TREE)):
         if getattr(record, field) is msgspec.UNSET:
-            yield Restriction(f"the {field} is not compared where a sync record has none")
+            yield unless_accepted(f"the {field} is not compared where a sync record has none", gap, accepted)
 
 
 def _bounded_host(most: int) -> type[Host]:

@@ -25,6 +25,18 @@ class Gap(StrEnum):
     STALE_BASELINE = "stale-baseline"
     SAME_IMAGE = "same-image"
     SEPARATE_HISTORIES = "separate-histories"
+    KNOWN_DEFECTS = "known-defects"
+    LINE_ORDER = "line-order"
+    NO_OPERATIONS = "no-operations"
+    NO_REFERENCE_COUNTS = "no-reference-counts"
+    NO_FLUSHED_DATA = "no-flushed-data"
+    NO_RETURNED_ERRORS = "no-returned-errors"
+    NO_FAILED_READS = "no-failed-reads"
+    NO_OTHER_NOTICES = "no-other-notices"
+    NO_LOG = "no-log"
+    NO_TREE = "no-tree"
+    NO_ACTIONS = "no-actions"
+    NO_STATES = "no-states"
 
 
 class Restriction(NamedTuple):

@@ -165,13 +165,19 @@ def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[record
             script = Script(picks) if semantics.marked_nodes else _ScriptWithoutMarks(picks)
             trace, whole = record_case(case, script, semantics, name)
             new = features(trace, size) - seen
-            if new and whole:
+            if new and whole and not any(map(_passes_one_cluster_twice, trace.steps)):
                 seen |= new
                 kept.append(trace)
     drawn = single_steps(random_cases(semantics, EXAMPLES, seed), semantics)
     kept += islice(drawn, QUICK_STEPS if size == "quick" else None)
     kept += adding_branches(kept, semantics, drawn)
     return [*unlike(kept)]
+
+
+def _passes_one_cluster_twice(step: records.AnyStep) -> bool:
+    """No filesystem makes such a call, and a language with exclusive references cannot express it."""
+    parent = getattr(step.args, "cparent", None)
+    return parent is not None and parent == getattr(step.args, "cluster", None)
 
 
 def unlike(traces: Iterable[records.Trace]) -> Iterator[records.Trace]:

@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import product
-from random import Random
 from typing import Final, NamedTuple, TypeAlias
 
 import z3
@@ -20,15 +19,13 @@ from hammer2_proofs.c_prover.claims import Claim, Goal, Hypothesis, Standard, pa
 from hammer2_proofs.c_prover.machine import MAX_ROUNDS
 from hammer2_proofs.c_prover.program import Integer, Place
 from hammer2_proofs.c_prover.propositional import Abstraction
+from hammer2_proofs.c_prover.samples import samples
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
 from hammer2_proofs.engines.smt.values import Bits, Truth, conjunction, disjunction, equal, negation
-from hammer2_proofs.upstream.vote.cases import random_call
-from hammer2_spec.upstream.vote.constants import MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT
 
 SAMPLED_FROM: Final = 7
 """From this number of slots on, check is tested on random calls before its proof is tried."""
-SAMPLES: Final = 100
 
 Shrink: TypeAlias = Callable[[Lifted, Callable[[Lifted], bool]], Case]
 """Simplifies an input for as long as it fails."""
@@ -56,6 +53,8 @@ class Standing:
     status: Status = Status.UNDECIDED
     proved: list[int] = field(default_factory=list)
     """The numbers of slots for which it is proved."""
+    tested: list[int] = field(default_factory=list)
+    """The larger numbers of slots for which it has only passed a test."""
     slots: int | None = None
     """The number of slots for which it was refuted or found vacuous, or the solver gave up."""
     detail: str = ""
@@ -192,17 +191,26 @@ class Proof:
     """The standing of each claim. It is meaningful at any time, so that an interrupted run can be reported."""
 
     def __init__(
-        self, function: Function, standard: Standard, claims: Sequence[Claim], sizes: Sequence[int], shrink: Shrink
+        self,
+        function: Function,
+        standard: Standard,
+        claims: Sequence[Claim],
+        sizes: Sequence[int],
+        shrink: Shrink,
+        tested_sizes: Sequence[int] = (),
     ) -> None:
-        """The first claim is that of defined behaviour. The others mean nothing where it fails."""
+        """The first claim is that of defined behaviour. The others mean nothing where it fails.
+
+        ``tested_sizes`` are larger ones, at which check only gets a test after its proof.
+        """
         self.function = function
         self.standard = standard
         self.sizes = sizes
+        self.tested_sizes = tested_sizes
         self._shrink = shrink
         self.standings = [Standing(claim) for claim in claims]
         self.assertion: Counterexample | None = None
         """A call of check that the properties apply to, and on which the port does not return."""
-        self._samples: list[Case] = []
         self._concrete = _Concrete(function, dict.fromkeys(function.variables, 0))
 
     def run(self, timeout: float = TIMEOUT_SECONDS) -> Iterator[tuple[int, str]]:
@@ -217,9 +225,12 @@ class Proof:
             if self._settled:
                 return
             parts = [_Symbolic(self.function, self.standard, inputs, timeout) for inputs in self.standard.inputs(slots)]
-            if slots == SAMPLED_FROM:
-                yield from self._advance(slots, self._sample)
+            if slots == SAMPLED_FROM and self.function.decision == "check":
+                for size in (size for size in self.sizes if size >= slots):
+                    yield from self._advance(size, partial(self._sample, slots=size))
             yield from self._advance(slots, partial(self._attempt, parts=parts, slots=slots))
+        for slots in self.tested_sizes:
+            yield from self._advance(slots, partial(self._test, slots=slots))
 
     def _advance(self, slots: int, step: Callable[[Standing], None]) -> Iterator[tuple[int, str]]:
         """Apply a step to each open claim."""
@@ -231,6 +242,7 @@ class Proof:
             try:
                 step(result)
             except _Undecided as reason:
+                result.status = Status.UNDECIDED  # a claim that is proved may still be in its test
                 result.slots = slots
                 result.detail = str(reason)
             except _Undefined as undefined:
@@ -252,14 +264,14 @@ class Proof:
         defined, *others = self.standings
         return defined.slots is not None or (bool(others) and not any(self._open(others)))
 
-    def _sample(self, result: Standing) -> None:
-        """Look for a counterexample among random calls of the sizes whose proof takes too long to wait for."""
-        if not self._samples and self.function.decision == "check":
-            rng = Random(SAMPLED_FROM)  # noqa: S311 - not a secret
-            for slots in (size for size in self.sizes for _ in range(SAMPLES) if size >= SAMPLED_FROM):
-                types = rng.choices([MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT], [12, 2, 1, 1, 1], k=slots)
-                self._samples.append(random_call(rng, tuple(types), rng.randint(1, slots)))
-        for call in self._samples:
+    def _test(self, result: Standing, slots: int) -> None:
+        self._sample(result, slots)
+        if result.slots is None:
+            result.tested.append(slots)
+
+    def _sample(self, result: Standing, slots: int) -> None:
+        """Look for a counterexample among random calls of a size whose proof takes too long to wait for."""
+        for call in samples(slots):
             if not self.standard.admits(self._concrete, call):
                 continue
             for goal in result.claim.goals(len(call.slots)):
@@ -332,8 +344,8 @@ class Proof:
             variables = next((attempt for attempt in attempts if evaluated(case, attempt)), variables)
         smallest = self._shrink(case, lambda smaller: evaluated(smaller, variables) is not None)
         result.counterexample = evaluated(smallest, variables)
-        result.status = Status.REFUTED
-        result.slots = len(case.slots)
         if goals := result.claim.goals_where_upstream_holds:
             weaker = Claim(result.claim.name, result.claim.sentence, goals)
-            result.where_upstream_holds = Standing(weaker, proved=list(result.proved))
+            result.where_upstream_holds = Standing(weaker, result.status, list(result.proved), list(result.tested))
+        result.status = Status.REFUTED
+        result.slots = len(case.slots)

@@ -7,6 +7,7 @@ This module validates the options and picks the checker. ``records.check`` opens
 
 import json
 import re
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -17,9 +18,11 @@ from hammer2_cluster.decisions import SYNC, Decision
 from hammer2_oracle.terminal.files import MARKUP_START, empty_earlier_report, require_writable
 from hammer2_oracle.terminal.options import (
     SECONDS,
+    Repairs,
     decision_or_sync_option,
     given_options,
     json_option,
+    semantics_name,
     semantics_option,
 )
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_option, accept_words
@@ -97,8 +100,13 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
     Gap.SKIPPED,
     Gap.UNANSWERED,
     Gap.SEPARATE_HISTORIES,
-    text="Pass although a receipt skipped most records, a history or most records hold no answer, "
-    "or several histories look like parts of one.",
+    Gap.KNOWN_DEFECTS,
+    Gap.LINE_ORDER,
+    Gap.NO_LOG,
+    Gap.NO_TREE,
+    Gap.NO_ACTIONS,
+    Gap.NO_STATES,
+    text="Pass although this was not checked. An undecided run names the value that it needs.",
 )
 @json_option
 def check(  # noqa: PLR0913 - one for each option
@@ -152,6 +160,7 @@ def check(  # noqa: PLR0913 - one for each option
             files, decision, semantics, max_divergences, watcher, partial(histories.take, watcher), accept=accept
         )
     tally.options = tuple(accept_words(accept))
+    tally.restrictions += _known_defects(tally.decisions, semantics, accept)
     tally.expect(records, files, others=len(histories.reports))
     if histories.found:
         return histories.report(tally, files, decision, semantics, records, as_json)
@@ -161,6 +170,21 @@ def check(  # noqa: PLR0913 - one for each option
     if initial is not None and not (tally.unreadable or tally.interrupted):
         raise click.UsageError("--initial applies to histories, and no file holds one")
     return tally.status
+
+
+def _known_defects(
+    compared: Mapping[str, Semantics | Repairs], semantics: Semantics, accept: tuple[str, ...]
+) -> Iterator[Restriction]:
+    """Name the defects of upstream that the records were expected to have."""
+    from hammer2_oracle.cli.reports.known_defects import restrictions, unrepaired
+
+    defects = [
+        number
+        for decision, repairs in compared.items()
+        if not isinstance(repairs, Semantics)
+        for number in unrepaired(decision, repairs)
+    ]
+    return restrictions(defects, semantics_name(semantics) if given_options("semantics") else None, accept)
 
 
 def _check_results(

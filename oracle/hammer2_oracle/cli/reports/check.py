@@ -15,12 +15,12 @@ import click
 from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
 from hammer2_oracle.records.check import Repairs, Row, Tally
-from hammer2_oracle.terminal.options import complain, listed_repairs, reproduce
+from hammer2_oracle.terminal.options import complain, given_options, listed_repairs, reproduce
 from hammer2_oracle.terminal.restrictions import restrictions_json, show_restrictions
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted, listed
 from hammer2_proofs.support.status import ExitStatus, worst
-from hammer2_spec.original.semantics import SEED, Semantics
+from hammer2_spec.original.semantics import Semantics
 
 
 def report(
@@ -33,7 +33,7 @@ def report(
     as_json: bool,
 ) -> None:
     """Print the results on stdout, and the unreadable places on stderr."""
-    again = _command(tally, decision, semantics, _arguments(files, records))
+    again = command_line(tally, decision, semantics, _arguments(files, records))
     command = reproduction(tally, files, decision, semantics, again)
     if as_json:
         click.echo(json.dumps(summary(tally, decision, semantics, max_divergences) | {"reproduce": command}))
@@ -77,11 +77,14 @@ def _place(row: Row) -> str:
     return f"{row.file}:{row.line}" + (f", {name}" if name else "")
 
 
-def _command(tally: Tally, decision: Decision | Vote, semantics: Semantics | Repairs, arguments: Sequence[str]) -> str:
-    """Leave out the default semantics if no record is of the 2015 code, from which they have their name."""
-    if isinstance(semantics, Semantics) and semantics == SEED and SEED_DECISION not in tally.decisions:
-        return pasted("check", *tally.options, *arguments)
-    return reproduce("check", decision, semantics, [*tally.options, *arguments])
+def command_line(
+    tally: Tally, decision: Decision | Vote, semantics: Semantics | Repairs, arguments: Sequence[str]
+) -> str:
+    """Return a command that repeats the check. Naming the semantics would accept upstream's defects for the user."""
+    if given_options("semantics") or set(tally.decisions) == {SEED_DECISION}:
+        return reproduce("check", decision, semantics, [*tally.options, *arguments])
+    selected = ["--decision", decision.name] if given_options("decision") else []
+    return pasted("check", *selected, *tally.options, *arguments)
 
 
 def _arguments(files: Sequence[str], records: int | None) -> list[str]:
@@ -102,7 +105,7 @@ def reproduction(
     if not rows:
         return None
     line = quoted(rows[0].text.decode())
-    return f"printf '%s\\n' {line} | {_command(tally, decision, semantics, ['-'])}"
+    return f"printf '%s\\n' {line} | {command_line(tally, decision, semantics, ['-'])}"
 
 
 def summary(

@@ -12,8 +12,9 @@ from typing import Final, NamedTuple
 
 import click
 
+from hammer2_oracle.cli.reports import known_defects
 from hammer2_oracle.cli.reports.conform import Outputs, deliver
-from hammer2_oracle.conform.judging import HOLDS
+from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS
 from hammer2_oracle.conform.output import vote_report
 from hammer2_oracle.conform.output.divergence import VoteDivergence
 from hammer2_oracle.conform.port.examination import Examination, GivenUp, Skipped
@@ -32,6 +33,7 @@ from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus, worst
 from hammer2_proofs.upstream.vote.evaluation import Case
+from hammer2_spec.upstream.vote.findings import findings_of
 from hammer2_spec.upstream.vote.repairs import parse
 
 CASES_PER_EXAMPLE: Final = {"check": 50, "collect": 5}
@@ -72,7 +74,7 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
                 _test(port, report, plan, options.properties_only, baseline.allowed)
             except GivenUp as reason:  # the failures so far are saved all the same
                 given_up = reason
-            of_the_answers += port.restrictions()
+            of_the_answers += port.restrictions(plan.accept)
             for counterexample in report.counterexamples:
                 kept.append(vote_report.record(counterexample, report, examination, options.reproduce))  # noqa: PERF401 - survives Ctrl-C
             if given_up:
@@ -87,7 +89,9 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
         reports[-1].misbehaved = isinstance(error, ProtocolError)
         status = ExitStatus.DIFFER if isinstance(error, ProtocolError) else ExitStatus.UNDECIDED
     verdicts = {name: verdict for report in reports for name, verdict in report.properties.items()}
+    defects = [number for report in reports for number in _allowed_defects(report, options)]
     restrictions = [
+        *known_defects.restrictions(defects, None if claimed else options.semantics, plan.accept),
         *_restrictions_of_the_cases(options, examination.introduction.parts),
         *profile.restrictions,
         *(baseline.restrictions(verdicts, plan.accept) if options.properties_only else ()),
@@ -101,6 +105,19 @@ def run(examination: Examination, plan: Plan, options: VoteOptions, outputs: Out
     summary["restrictions"] = restrictions_json(restrictions)
     describe = partial(vote_report.results, examination.introduction, reports, kept, restrictions=restrictions)
     return deliver(kept, describe, (lambda: summary) if as_json else None, status, options.reproduce, outputs, writers)
+
+
+def _allowed_defects(report: VoteReport, options: VoteOptions) -> set[str]:
+    """Return upstream's defects that the test takes for right. With a baseline, the user has listed them."""
+    if options.baseline:
+        return set()
+    defects = set(known_defects.unrepaired(report.decision, report.profile.repairs))
+    if options.one_node:
+        defects &= known_defects.OF_ONE_NODE
+    if options.properties_only:
+        shared = [name for name, verdict in report.properties.items() if verdict == AS_UPSTREAM]
+        defects &= {number for name in shared for number in findings_of(name)}
+    return defects
 
 
 def _restrictions_of_the_cases(options: VoteOptions, offered: Sequence[str]) -> Iterator[Restriction]:

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.core.program import pasted
+from hammer2_cluster.core.program import quoted
 from hammer2_cluster.decisions import Decision
-from hammer2_oracle.cli.reports.check import show, summary
+from hammer2_oracle.cli.reports.check import command_line, show, summary
 from hammer2_oracle.history import History, Verdict, check_history, read_history, scope
 from hammer2_oracle.history.budget import DEFAULT_MEGABYTES, DEFAULT_SECONDS
 from hammer2_oracle.history.checker import EXPLANATION_SECONDS
@@ -26,8 +26,8 @@ from hammer2_oracle.history.report import VERDICTS, Report
 from hammer2_oracle.records.check import Tally, Watcher
 from hammer2_oracle.records.reading import Lines
 from hammer2_oracle.terminal.files import write_whole
-from hammer2_oracle.terminal.options import complain, reproduce
-from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_words, show_restrictions, unless_accepted
+from hammer2_oracle.terminal.options import complain
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, show_restrictions, unless_accepted
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.status import ExitStatus, worst
@@ -60,9 +60,11 @@ class Histories:
         self.found = True
         compared = None if self.failed_cas is None else self.failed_cas == "compared"
         history = read_history(lines, compared=compared, initial=self.initial)
-        if not any(operation.observes for operation in history.operations):
-            what = f"no read or cas in {lines.file} was answered, so any order would fit"
+        if not scope.shows_a_change(history):
+            what = f"no read or cas in {lines.file} found a changed value, so a store that keeps nothing would pass"
             self.restrictions.append(unless_accepted(what, Gap.UNANSWERED, self.accept))
+        if history.misordered:
+            self.restrictions.append(self._about_the_times(lines.file, *history.misordered))
         self.scopes.append(scope.Scope.of(lines.file, history))
         verdict = Verdict(None)
         shown = 0
@@ -76,7 +78,8 @@ class Histories:
                 shown += more
 
         try:
-            verdict = self._check(history, note)
+            if not history.misordered or Gap.LINE_ORDER in self.accept:  # else even a violation might be false
+                verdict = self._check(history, note)
             fitting = fitting_initial(history, verdict, min(self.seconds, EXPLANATION_SECONDS))
         finally:
             self.reports.append(Report.of(lines.file, history, verdict)._replace(fitting=tuple(fitting)))
@@ -84,6 +87,12 @@ class Histories:
                 self.drawn.append((self.reports[-1], history))
         watcher.advance(lines.bytes_read - shown, 1)
         return True
+
+    def _about_the_times(self, file: str, earlier: int, later: int) -> Restriction:
+        what = f"the times in {file} put line {later:,} before line {earlier:,}, and only the order of the lines counts"
+        if Gap.LINE_ORDER not in self.accept:
+            what += f" (sort the events by time, for JSON Lines with: jq -cs 'sort_by(.time)[]' {quoted(file)})"
+        return unless_accepted(what, Gap.LINE_ORDER, self.accept)
 
     def _check(self, history: History, note: Callable[[Verdict, float], None]) -> Verdict:
         explain = (
@@ -105,8 +114,7 @@ class Histories:
         if self.failed_cas == "ignored":
             tally.restrictions.append(Restriction("a failed cas is not checked", "--failed-cas ignored"))
         status = worst(tally.status, *(report.verdict.status for report in self.reports))
-        arguments = self._arguments(files, records)
-        again = reproduce("check", decision, semantics, arguments) if tally.records else pasted("check", *arguments)
+        again = command_line(tally, decision, semantics, self._arguments(files, records))
         command = again if status and "-" not in files else None
         if as_json:
             result = summary(tally, decision, semantics, self.explanations)
@@ -139,7 +147,7 @@ class Histories:
             "--records": records,
         }
         names = [f"./{file}" if file.startswith("-") and file != "-" else file for file in files]
-        return [*(f"{name}={value}" for name, value in options.items() if value), *accept_words(self.accept), *names]
+        return [*(f"{name}={value}" for name, value in options.items() if value), *names]
 
     def _show(self) -> None:
         """Print each verdict with its explanation, and the totals."""

@@ -10,6 +10,13 @@ from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, is_most, unless_accepted
 
+GAPS: Final = {
+    "the data at a flush": Gap.NO_FLUSHED_DATA,
+    "the returned error": Gap.NO_RETURNED_ERRORS,
+    "the next attempt after a failed read": Gap.NO_FAILED_READS,
+}
+"""The name under which a user accepts each part that a port has not shown."""
+
 
 class OperationCounts:
     """Counts the cases that could have failed a port. Those in which the original asserts could not."""
@@ -36,7 +43,8 @@ class OperationCounts:
     def restrictions(self, accepted: Collection[str]) -> Iterator[Restriction]:
         """Name the unchecked operations. A port that declares its operations must skip none of them."""
         for part, names in self._unshown.items():
-            yield Restriction(f"{part} was not checked in {', '.join(sorted(names))}")
+            what = f"{part} was not checked in {', '.join(sorted(names))}"
+            yield unless_accepted(what, GAPS.get(part, Gap.NO_OTHER_NOTICES), accepted)
         skipped = [name for name in self.implemented if self.results[name][CaseResult.SKIPPED]]
         if self._is_declared and skipped:
             yield unless_accepted(f"declared operations were skipped: {', '.join(skipped)}", Gap.SKIPPED, accepted)

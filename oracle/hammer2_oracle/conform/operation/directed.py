@@ -2,7 +2,7 @@
 
 Each operation has an endless list of *candidates*, in rare settings and in random ones. directed.toml has the numbers
 of those that tell a wrong port from a right one, under the clause that decides, and of those that take every path of a
-rare setting. tools/direct_cases.py chooses them.
+rare setting. tools/direct_cases.py chooses them. ``_edges`` has further cases, which every run gets.
 """
 
 import tomllib
@@ -13,7 +13,8 @@ from pathlib import Path
 from random import Random
 from typing import Any, Final
 
-from hammer2_oracle.conform.operation import _rare_calls
+from hammer2_oracle.conform.operation import _edges, _rare_calls
+from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS
 from hammer2_oracle.conform.operation.calls import CALLS
 from hammer2_oracle.conform.operation.case import ModelledCase
 from hammer2_oracle.conform.operation.generation import (
@@ -102,6 +103,14 @@ def chosen_numbers() -> dict[str, dict[str, list[int]]]:
 
 def directed_cases(semantics: Semantics, operations: Collection[str] = CALLS) -> Iterator[ModelledCase]:
     """Yield the directed cases of these operations."""
+    if semantics in WITH_CONTRACTS:
+        yield from _chosen_cases(semantics, operations)
+    for setting in _edges.settings(semantics):
+        if setting.operation in operations:
+            yield from if_defined(setting, semantics, Random(0))  # noqa: S311 - not a secret
+
+
+def _chosen_cases(semantics: Semantics, operations: Collection[str]) -> Iterator[ModelledCase]:
     for operation, by_clause in chosen_numbers().items():
         if operation in operations:
             for number in sorted({number for numbers in by_clause.values() for number in numbers}):

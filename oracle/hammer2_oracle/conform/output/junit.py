@@ -9,17 +9,24 @@ from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.terminal.words import escaped
 
 
-def xml(results: Results) -> bytes:
+def xml(results: Results, seconds: float) -> bytes:
     """Return a test suite with a test case for each row and each restriction."""
     port = results.introduction
     suite = TestSuite(printable(f"conform {port.name} {port.version}"))
     for name, value in (("semantics", results.semantics), ("language", port.language)):
         suite.add_property(name, printable(value))
     suite.add_testcases([*map(_test_case, results.rows), *map(restriction_case, results.restrictions)])
-    document = JUnitXml("hammer2-cluster conform")
-    text = BytesIO()
+    return document_of(suite, seconds)
+
+
+def document_of(suite: TestSuite, seconds: float) -> bytes:
+    """Return a file that fits the schema of Jenkins, which has no count of skipped tests at the root."""
+    suite.update_statistics()
+    document = JUnitXml(suite.name)
     document.add_testsuite(suite)
-    document.update_statistics()
+    document.tests, document.failures, document.errors = suite.tests, suite.failures, suite.errors
+    document.time = suite.time = round(seconds, 3)
+    text = BytesIO()
     document.write(text, pretty=True)
     return text.getvalue()
 

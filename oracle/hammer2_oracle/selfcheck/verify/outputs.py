@@ -6,12 +6,11 @@ JUnit, a failed step is a failure, a broken or undecided one an error, and a reu
 """
 
 import json
-from io import BytesIO
 
 from jinja2 import Environment, PackageLoader, StrictUndefined
-from junitparser import Error, Failure, JUnitXml, Skipped, TestCase, TestSuite
+from junitparser import Error, Failure, Skipped, TestCase, TestSuite
 
-from hammer2_oracle.conform.output.junit import printable, restriction_case
+from hammer2_oracle.conform.output.junit import document_of, printable, restriction_case
 from hammer2_oracle.selfcheck.verify import results, summary
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import WORDS, Step
@@ -65,7 +64,7 @@ def as_junit(run: Run) -> bytes:
     """Return JUnit XML with one test case per step."""
     suite = TestSuite("hammer2-cluster verify")
     for result in run.results:
-        case = TestCase(result.step.name, "verify", result.seconds)
+        case = TestCase(result.step.name, "verify", round(result.seconds, 3))
         case.system_out = printable(result.output)
         if result.status:
             problem = (Failure if result.status is ExitStatus.DIFFER else Error)(
@@ -81,12 +80,7 @@ def as_junit(run: Run) -> bytes:
         case.result = [Skipped(reason)]
         suite.add_testcase(case)
     suite.add_testcases([*map(restriction_case, run.restrictions)])
-    xml = JUnitXml()
-    text = BytesIO()
-    xml.add_testsuite(suite)
-    xml.update_statistics()
-    xml.write(text, pretty=True)
-    return text.getvalue()
+    return document_of(suite, sum(result.seconds for result in run.results))
 
 
 def as_html(run: Run) -> bytes:

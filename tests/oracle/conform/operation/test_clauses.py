@@ -5,23 +5,26 @@ from functools import cache
 from inspect import signature
 from operator import attrgetter
 from pathlib import Path
+from random import Random
 
 import pytest
 
 from examples.repaired import port as glue
 from hammer2_oracle.conform.judging import CaseResult
+from hammer2_oracle.conform.operation import _edges
 from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS, clauses
 from hammer2_oracle.conform.operation.by_contracts.checker import is_specified, judge_by_contracts, smallest
 from hammer2_oracle.conform.operation.by_contracts.clauses import binds_a_port, clauses_of
 from hammer2_oracle.conform.operation.by_contracts.performance import Performance
 from hammer2_oracle.conform.operation.calls import CALLS
+from hammer2_oracle.conform.operation.checker import judge_performance
 from hammer2_oracle.conform.operation.directed import candidate, chosen_numbers, directed_cases
-from hammer2_oracle.conform.operation.generation import VOTING
+from hammer2_oracle.conform.operation.generation import VOTING, if_defined
 from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.output.operation_text import drawn_operation
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_spec.original.breach import Holds
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.original.semantics import REPAIRED, SEED
 from tests.support.paths import ROOT
 from tests.support.port_kit import InProcess
 
@@ -29,6 +32,7 @@ pytestmark = pytest.mark.slow
 
 BUGS = read_bugs(Path(__file__).with_name("clause_bugs.toml"))
 REWRITES = read_bugs(Path(__file__).with_name("rewrites.toml"))
+AT_AN_EDGE = read_bugs(Path(__file__).with_name("edge_bugs.toml"))
 CLAUSES = {clause.name: clause for operation in CALLS for clause in clauses_of(operation)}
 PAGE = (ROOT / clauses.PAGE).read_text()
 ANCHORS = {heading.lower().replace(" ", "-") for heading in re.findall(r"^#+ (.*)", PAGE, re.MULTILINE)}
@@ -69,6 +73,22 @@ def test_a_clause_decides_a_directed_case(name, port):
 @pytest.mark.parametrize("name", [name for name, rewrite in REWRITES.items() if rewrite.shows])
 def test_a_harmful_rewrite_fails_a_directed_case(name, port):
     assert failure_of(REWRITES[name], port, REWRITES[name].shows).clause.entry.partition("#")[2] in ANCHORS
+
+
+@pytest.mark.parametrize("name", AT_AN_EDGE)
+def test_a_bug_at_an_edge_fails_a_directed_case_in_both_modes(name, port):
+    bug = AT_AN_EDGE[name]
+    cases = directed(bug.check)[::-1]  # the edges come last
+    with bug.injected():
+        assert any(judge_performance(case, port, REPAIRED).standing is CaseResult.DIFFERS for case in cases)
+        if bug.shows:
+            assert any(bug.shows in judge_by_contracts(case, port, REPAIRED).field for case in cases)
+
+
+@pytest.mark.parametrize("semantics", [SEED, REPAIRED], ids=["original", "repaired"])
+def test_every_edge_is_reached(semantics):
+    assert all(any(if_defined(setting, semantics, Random(0))) for setting in _edges.settings(semantics))
+    assert any(directed_cases(semantics, ["modsync"]))
 
 
 @pytest.mark.parametrize("operation", CALLS)
