@@ -7,11 +7,11 @@ import json
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 import msgspec
 
-from hammer2_oracle.conform.output.divergence import Divergence, OperationDivergence, ScenarioDivergence, VoteDivergence
+from hammer2_oracle.conform.output.divergence import Stored
 from hammer2_oracle.conform.port.messages import MESSAGES
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.operations import record
@@ -38,7 +38,7 @@ SCHEMAS: Final[dict[str, tuple[str, Callable[[], dict[str, Any]]]]] = {
     "protocol-trace": ("protocol trace", protocol_record.schema),
     "manifest": ("manifest", lambda: msgspec.json.schema(Manifest)),
     "receipt": ("receipt", lambda: msgspec.json.schema(Receipt)),
-    "divergence": ("divergence", lambda: any_of([Divergence, OperationDivergence, ScenarioDivergence, VoteDivergence])),
+    "divergence": ("divergence", lambda: any_of(get_args(Stored))),
     "conform": ("message of conform", lambda: any_of(MESSAGES)),
 }
 """The title of each schema, and the function that builds it."""

@@ -22,6 +22,7 @@ from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_p
 from hammer2_oracle.conform.output.divergence import (
     AnyDivergence,
     OperationDivergence,
+    RecoveryDivergence,
     ScenarioDivergence,
     Stored,
     VoteDivergence,
@@ -29,6 +30,7 @@ from hammer2_oracle.conform.output.divergence import (
 from hammer2_oracle.conform.output.report import AnyJudgement
 from hammer2_oracle.conform.port.examination import Examination, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
+from hammer2_oracle.conform.recovery.judgement import RecoveryJudgement, judge_sequence
 from hammer2_oracle.conform.resolve.properties import PropertyJudge, Violating
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
 from hammer2_oracle.vote import references
@@ -132,6 +134,11 @@ def _is_about_counts(divergence: VoteDivergence) -> bool:
 def _replay_divergence(
     divergence: AnyDivergence, examination: Examination
 ) -> tuple[ReplayOutcome, AnyJudgement | None, str]:
+    if isinstance(divergence, RecoveryDivergence):
+        port = examination.introduction
+        offered = [*port.parts, *(port.implemented if "operations" in port.parts else ())]
+        if missing := [name for name in ("recovery", *divergence.operations) if name not in offered]:
+            return ReplayOutcome.OPEN, None, f"it does not implement {', '.join(missing)}"
     judgement: AnyJudgement | None = None
     for _ in range(1 if divergence.stable else TRIES):
         judgement = _run_case(divergence, examination)
@@ -153,6 +160,8 @@ def _run_case(divergence: AnyDivergence, examination: Examination) -> AnyJudgeme
         if isinstance(case := divergence.case, ModelledCase):
             return judge_by_contracts(case, examination, divergence.judged_by)
         return judge_performance(case, examination, divergence.judged_by)
+    if isinstance(divergence, RecoveryDivergence):
+        return judge_sequence(divergence.question.program, examination, divergence.operations)
     if isinstance(divergence, ScenarioDivergence):
         program = Program(divergence.question.scenario, tuple(divergence.question.steps))
         return judge_program(program, examination, Guarantees(divergence.strict, divergence.window))
@@ -169,6 +178,8 @@ def _describe(judgement: AnyJudgement) -> str:
         return judgement.field or judgement.standing.value
     if isinstance(judgement, ScenarioJudgement):
         return judgement.breach.rules[0].name if judgement.breach else judgement.standing.value
+    if isinstance(judgement, RecoveryJudgement):
+        return judgement.rule or judgement.standing.value
     if isinstance(judgement, Violating):
         return judgement.headline
     return ", ".join(name for name, _, _ in judgement.fields) or judgement.standing.value

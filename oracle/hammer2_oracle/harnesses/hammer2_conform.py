@@ -25,7 +25,17 @@ To test single operations, pass a callback that sends its chain-layer calls to t
 
     hammer2_conform.serve("my port", "0.1", "original", perform=perform)
 
-This file needs only the standard library.
+To test flush, resync and mount in every order, pass a callback that works alike:
+
+    def recover(recovery, disks):
+        ...  # build your PFS from recovery.pfs, and call your function recovery.op
+        effects = disks({"f": "sync", "slot": 0, "tid": 6}, behind=[2])  # for each call on a disk
+        ...  # call your disconnect for each slot in effects.get("disconnects", []), and go on with effects["ret"]
+        return hammer2_conform.Recovered(error=0, behind=[2], tid=6)
+
+    hammer2_conform.serve("my port", "0.1", "repaired", perform=perform, recover=recover)
+
+``hammer2-cluster harness plain`` writes a port that has all of this. This file needs only the standard library.
 """
 
 import json
@@ -33,6 +43,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, NamedTuple, Protocol
 
 PROTOCOL = 1
@@ -97,8 +108,29 @@ class Performed(NamedTuple):
     """The return value, if the operation has one."""
 
 
-Below = Callable[[dict[str, Any]], dict[str, Any]]
-"""Takes a chain-layer call, written as in an operation trace, and returns its effects."""
+class Recovery(NamedTuple):
+    """A function of the recovery to perform: disconnect, flush, resync or mount."""
+
+    op: str
+    args: dict[str, Any]
+    """``slot`` or ``is_soft``."""
+    pfs: dict[str, Any]
+    """``types``, ``nmasters``, ``behind`` and ``tid``."""
+
+
+class Recovered(NamedTuple):
+    """The error of that function, or 0, and the marks and the tid after it."""
+
+    error: int
+    behind: list[int]
+    tid: int
+
+
+class Below(Protocol):
+    """The layers that the oracle plays."""
+
+    def __call__(self, call: dict[str, Any], behind: object = None) -> dict[str, Any]:
+        """Make a call, and return its effects. ``behind`` has the present marks, in the form of the last reply."""
 
 
 class Refused(Exception):
@@ -157,6 +189,7 @@ def serve(
     capabilities: Sequence[str] = (),
     perform: Callable[[Operation, Below], Performed] | None = None,
     operations: Sequence[str] = (),
+    recover: Callable[[Recovery, Below], Recovered] | None = None,
 ) -> None:
     """Answer requests until the oracle sends stop. Raise EOFError if it exits first.
 
@@ -169,8 +202,9 @@ def serve(
         capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition`` and ``pause``.
         perform: performs one operation, or raises NotImplementedError(reason) to skip it.
         operations: the operations of a partial port, such as ``lock``. No others are requested.
+        recover: performs one function of the recovery.
     """
-    callbacks = {"resolve": resolve, "operations": perform, "scenarios": begin}
+    callbacks = {"resolve": resolve, "operations": perform, "recovery": recover, "scenarios": begin}
     parts = [part for part, callback in callbacks.items() if callback is not None]
     introduction = {"protocol": PROTOCOL, "name": name, "language": "Python", "version": version}
     introduction |= {"parts": parts, "semantics": semantics, "capabilities": list(capabilities)}
@@ -197,6 +231,9 @@ def serve(
                 said = {"run": message["run"], "skipped": str(why)}
         elif "operation" in message and perform is not None:
             said = {"run": message["run"], **_performed(message["run"], message["operation"], perform)}
+        elif "recovery" in message and recover is not None:
+            recovered = recover(Recovery(**message["recovery"]), partial(_call, message["run"]))
+            said = {"run": message["run"], "result": recovered._asdict()}
         elif "step" in message and cluster is not None and "concurrent" in capabilities:
             threading.Thread(target=_step_in_thread, args=(cluster, message), daemon=True).start()
             continue
@@ -221,14 +258,15 @@ def _step_in_thread(cluster: Cluster, message: dict[str, Any]) -> None:
         _say({"run": message["run"], "error": repr(error)[:1000]})
 
 
-def _performed(run: int, asked: dict[str, Any], perform: Callable[[Operation, Below], Performed]) -> dict[str, Any]:
-    def below(call: dict[str, Any]) -> dict[str, Any]:
-        _say({"run": run, "call": call})
-        fx: dict[str, Any] = json.loads(sys.stdin.readline())["fx"]
-        return fx
+def _call(run: int, call: dict[str, Any], behind: object = None) -> dict[str, Any]:
+    _say({"run": run, "call": call} | ({} if behind is None else {"behind": behind}))
+    fx: dict[str, Any] = json.loads(sys.stdin.readline())["fx"]
+    return fx
 
+
+def _performed(run: int, asked: dict[str, Any], perform: Callable[[Operation, Below], Performed]) -> dict[str, Any]:
     try:
-        performed = perform(Operation(**asked), below)
+        performed = perform(Operation(**asked), partial(_call, run))
     except NotImplementedError as why:
         return {"skipped": str(why)}
     result = {} if performed.result is ... else {"result": performed.result}

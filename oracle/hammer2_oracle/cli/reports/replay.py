@@ -22,6 +22,7 @@ from hammer2_oracle.conform.output.divergence import read, saved_in
 from hammer2_oracle.conform.output.report import AnyJudgement, drawn
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer
+from hammer2_oracle.conform.recovery.judgement import RecoveryJudgement
 from hammer2_oracle.conform.replaying import Replayed, ReplayOutcome, replay
 from hammer2_oracle.conform.vote.checker import Counterexample
 from hammer2_oracle.records.reading import Unreadable
@@ -133,6 +134,8 @@ def _got(judgement: AnyJudgement | Counterexample | None) -> object:
         return None if judgement.got is None else list(map(output_of, judgement.got))
     if isinstance(judgement, OperationJudgement):
         return judgement.got
+    if isinstance(judgement, RecoveryJudgement):
+        return judgement.rule
     if isinstance(judgement, ScenarioJudgement):
         return judgement.breach.got if judgement.breach else None
     return msgspec.to_builtins(judgement.reply) if judgement and isinstance(judgement.reply, Answer) else None

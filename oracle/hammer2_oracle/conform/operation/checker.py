@@ -27,7 +27,15 @@ from hammer2_oracle.conform.operation.notices import Notices
 from hammer2_oracle.conform.operation.states import changes_in, compare_states, compare_values
 from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
-from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWorld, Message, OperationQuestion
+from hammer2_oracle.conform.port.messages import (
+    ASKED,
+    AskedCall,
+    Done,
+    GivenWorld,
+    Message,
+    OperationQuestion,
+    ShownMarks,
+)
 from hammer2_oracle.decision.missing_repairs import missing_repairs
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import in_json
@@ -192,12 +200,12 @@ class Below:
         self.notices: Final = Notices()
         self._messages = 0
 
-    def __call__(self, said: AskedCall) -> dict[str, Any]:
+    def __call__(self, said: AskedCall, behind: ShownMarks = UNSET) -> dict[str, Any]:
         """Return a call's effects. Raise Diverged after too many unexpected calls."""
         self._messages += 1
         if self._messages > len(self.calls) + MAX_CALLS:
             raise Diverged("outcome", "an end", f"more than {MAX_CALLS:,} calls")
-        if (effects := self.notices.answer(said)) is not None:
+        if (effects := self.notices.answer(said, behind)) is not None:
             return effects
         self.said.append(said)
         if self.diverged is None:
@@ -257,7 +265,7 @@ def judged(
             compare_reply(performance, reply, below)
             said = None  # a later difference is in the notices, which ``like`` does not predict
             if semantics is not None:
-                below.notices.compare(performance, semantics)
+                below.notices.compare(performance, reply, semantics)
         except Diverged as at:
             reply = at
         else:
@@ -274,7 +282,7 @@ def judged(
             reply.field,
             reply.expected,
             reply.got,
-            below.notices.has_any,
+            below.notices.shows_any,
             transcript=transcript,
         )
     return OperationJudgement(

@@ -5,9 +5,9 @@ A test case therefore lacks them too, and the reference runs again to predict th
 """
 
 from itertools import zip_longest
-from typing import Any, Final, cast
+from typing import Any, Final, NamedTuple, cast
 
-from msgspec import structs
+from msgspec import UNSET, structs
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.data import load_async
@@ -15,9 +15,19 @@ from hammer2_cluster.original.objects import Chain, Iocb
 from hammer2_oracle.conform.operation.case import OperationCase, world_of
 from hammer2_oracle.conform.operation.hypotheses import Listening
 from hammer2_oracle.conform.operation.states import compare_values, maximal_runs
-from hammer2_oracle.conform.port.messages import AskedCall, Delivered, Flushing, IoDone, Notice, Returned
+from hammer2_oracle.conform.port.messages import (
+    AskedCall,
+    Delivered,
+    Done,
+    Flushing,
+    IoDone,
+    Notice,
+    OperationQuestion,
+    Returned,
+    ShownMarks,
+)
 from hammer2_oracle.operations import record as records
-from hammer2_oracle.operations.recorded import RecordedWorld, blockref_record, number, pack
+from hammer2_oracle.operations.recorded import Diverged, RecordedWorld, blockref_record, number, pack
 from hammer2_oracle.operations.replay import Replay
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, OFF_MASK_RADIX, Error
@@ -31,6 +41,16 @@ RETURNS_AN_ERROR: Final = {
     "delete": "reported_delete",
 }
 """The operations that are void in C, each with the repair that gives it a result."""
+MARKING: Final = ("modify", "modify_ip", "modsync", "resize", "create", "rename", "delete")
+"""The operations that mark nodes."""
+
+
+class LateMark(NamedTuple):
+    """The unlock of a member whose node was marked only later."""
+
+    chain: int
+    shown: list[int]
+    due: list[int]
 
 
 def name_of(call: AskedCall) -> str:
@@ -54,12 +74,15 @@ class Notices:
         """All messages from the end of the first read on."""
         self._pending_offsets: Final[list[int]] = []
         self._previous: AskedCall | None = None
+        self._marks_at_unlocks: Final[dict[int | None, ShownMarks]] = {}
 
-    def answer(self, said: AskedCall) -> dict[str, Any] | None:
+    def answer(self, said: AskedCall, behind: ShownMarks = UNSET) -> dict[str, Any] | None:
         """Return the effects of a message, or None if it is a call of the operation itself."""
         previous, self._previous = self._previous, said
         if name_of(said) == "io_getblk":
             self._pending_offsets.append(cast(records.IoGetblk, said).data_off)
+        if name_of(said) == "chain_unlock":  # only the last one lets another thread in
+            self._marks_at_unlocks[cast(records.ChainUnlock, said).chain] = behind
         if name_of(said) == "flush":
             self.flushes.append(_normalized(previous) if isinstance(previous, Flushing) else None)
         if isinstance(said, Returned):
@@ -77,6 +100,11 @@ class Notices:
         """Whether the port has sent a notice."""
         return any(self.flushes) or self.returned is not None or bool(self.after_the_call)
 
+    @property
+    def shows_any(self) -> bool:
+        """Whether it has sent a notice, or shown its marks at an unlock."""
+        return self.has_any or any(marks is not UNSET for marks in self._marks_at_unlocks.values())
+
     def unchecked(self, op: str, semantics: Semantics) -> str:
         """Name the part of an operation that the port has not shown, if there is one."""
         if None in self.flushes:
@@ -85,11 +113,32 @@ class Notices:
             return "the returned error"
         if self._pending_offsets and semantics.valid_data:
             return "the next attempt after a failed read"
+        if UNSET in self._marks_at_unlocks.values() and op in MARKING and semantics.marked_nodes:
+            return "the order of marks and unlocks"
         return ""
 
-    def compare(self, case: OperationCase, semantics: Semantics) -> None:
+    def late_mark(self, question: OperationQuestion, done: Done) -> LateMark | None:
+        """Find a member of an argument that was unlocked before its node was marked."""
+        if question.op == "create" and isinstance(done.result, dict) and done.result.get("error") == 0:
+            return None  # it keeps a quorum locked, and could not know earlier that it would stand
+        for name in ("cluster", "cparent"):
+            cluster = question.world.clusters.get(question.args.get(name, -1))
+            if cluster is None or cluster.pmp is None:
+                continue
+            for slot in (done.state.behind or {}).get(cluster.pmp, ()):
+                chain = cluster.slots[slot]
+                marks = self._marks_at_unlocks.get(chain, UNSET)
+                if chain is not None and marks is not UNSET and slot not in (shown := marks.get(cluster.pmp, [])):
+                    return LateMark(chain, sorted(shown), sorted([*shown, slot]))
+        return None
+
+    def compare(self, case: OperationCase, done: Done, semantics: Semantics) -> None:
         """Compare the notices with those of the reference, after all else has agreed. Raise Diverged."""
-        if case.asserts or not self.has_any:
+        if case.asserts:
+            return
+        if late := self.late_mark(case.question, done):
+            raise Diverged(f"the marks at chain_unlock(chain {late.chain})", late.due, late.shown)
+        if not self.has_any:
             return
         expected = predicted(case, semantics)
         for index, (right, got) in enumerate(zip(expected.flushes, self.flushes, strict=True)):

@@ -28,13 +28,17 @@ from hammer2_oracle.conform.port.messages import (
     Introduction,
     NemesisStep,
     OperationQuestion,
+    Recovering,
+    RecoveryQuestion,
     RunCheck,
     RunCollect,
     RunOperation,
+    RunRecovery,
     RunResolve,
     RunScenario,
     RunStep,
     ScenarioQuestion,
+    ShownMarks,
     Status,
     Step,
     Stepped,
@@ -61,6 +65,7 @@ TIMEOUTS: Final = 3
 """Number of timeouts that end the test. Two are enough to find the input that causes an endless loop."""
 
 DECODER: Final = msgspec.json.Decoder(Answered)
+RECOVERY_DECODER: Final = msgspec.json.Decoder(Recovering)
 STEP_DECODER: Final = msgspec.json.Decoder(Stepped)
 VOTE_DECODER: Final = msgspec.json.Decoder(Voted)
 
@@ -79,8 +84,8 @@ class Failed(NamedTuple):
 
 Reply: TypeAlias = Answer | Skipped | Failed | ProtocolError
 Batch: TypeAlias = Sequence[Configuration]
-A = TypeVar("A", Answered, Stepped, Voted)
-Below: TypeAlias = Callable[[AskedCall], dict[str, Any]]
+A = TypeVar("A", Answered, Recovering, Stepped, Voted)
+Below: TypeAlias = Callable[[AskedCall, ShownMarks], dict[str, Any]]
 """Returns the effects of a call on the chain layer. Raises Diverged for an unexpected call."""
 
 
@@ -209,8 +214,7 @@ class Examination:
             self._implementation.send(request(self._number, inputs))
             voted = self._decoded(VOTE_DECODER, [self._number])
         except ProtocolError as reply:
-            self._timeouts += self._implementation.timed_out
-            self.renew()  # not limited, because shrinking a crash needs many restarts
+            self.replace_for_shrinking()
             return reply
         if voted.result is UNSET:
             return Failed(str(voted.error)) if voted.skipped is UNSET else Skipped(voted.skipped)
@@ -230,11 +234,8 @@ class Examination:
 
         If ``below`` refuses a call, the implementation is still waiting for an answer and is restarted.
         """
-        self._next_run_number()
         try:
-            self._implementation.send(RunOperation(self._number, asked))
-            while (answered := self._answered(self._number)).call is not UNSET:
-                self._implementation.send(Effects(self._number, below(answered.call)))
+            answered = self.converse(asked, lambda said: below(said.call, said.behind))
         except (ProtocolError, Diverged) as reply:
             self._restart()
             return reply
@@ -249,6 +250,26 @@ class Examination:
             self._restart()
             return wrong
         return answered.result
+
+    def converse(self, asked: OperationQuestion | RecoveryQuestion, answer: Callable[[Any], dict[str, Any]]) -> Any:  # noqa: ANN401 - Answered or Recovering, as the request is
+        """Send a request, answer each reply that has a call, and return the last one. Raise GivenUp.
+
+        After a ProtocolError, or an exception from ``answer``, the implementation must be replaced.
+        """
+        self._next_run_number()
+        number = self._number
+        decoder: msgspec.json.Decoder[Any]
+        if isinstance(asked, OperationQuestion):
+            decoder = DECODER
+            self._implementation.send(RunOperation(number, asked))
+        else:
+            decoder = RECOVERY_DECODER
+            self._implementation.send(RunRecovery(number, asked))
+        while True:
+            said = self._decoded(decoder, (number,))
+            if said.call is UNSET:
+                return said
+            self._implementation.send(Effects(number, answer(said)))
 
     # ---- scenarios
 
@@ -328,6 +349,11 @@ class Examination:
         """Replace the process with a fresh one."""
         self._implementation.end()
         self._implementation = Implementation(self.command, self.timeout, self._log)
+
+    def replace_for_shrinking(self) -> None:
+        """Restart the implementation. Only timeouts are limited, because shrinking a crash needs many restarts."""
+        self._timeouts += self._implementation.timed_out
+        self.renew()
 
     def start_over(self) -> None:
         """Start a fresh process that may crash as often as the first. The timeouts still count: each takes long."""

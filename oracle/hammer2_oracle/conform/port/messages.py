@@ -116,6 +116,30 @@ class RunOperation(Message):
     operation: OperationQuestion
 
 
+class RecoveryPfs(Message):
+    """The state of the PFS before a function of the recovery."""
+
+    types: records.Types8
+    nmasters: U8
+    behind: records.Marks
+    tid: records.U64
+
+
+class RecoveryQuestion(Message):
+    """A function of the plain port's failures.py, and its arguments."""
+
+    op: Literal["disconnect", "flush", "resync", "mount"]
+    args: Annotated[dict[str, int | bool], Meta(description="slot for disconnect and resync, and otherwise is_soft")]
+    pfs: RecoveryPfs
+
+
+class RunRecovery(Message):
+    """Perform a function of the recovery. The replies are Recovering: one for each call of a disk, then the result."""
+
+    run: Number
+    recovery: RecoveryQuestion
+
+
 class Effects(Message):
     """The effects and return value of a chain-layer call, as in an operation trace."""
 
@@ -124,7 +148,8 @@ class Effects(Message):
         dict[str, Any],
         Meta(
             description="empty, or the fx of this call as in operation-trace.schema.json: new, a list of chains;"
-            " set, a list of [chain, field, value]; data, a list of [chain, data]; and the return value"
+            " set, a list of [chain, field, value]; data, a list of [chain, data]; and the return value."
+            " With the part recovery also disconnects, the slots for which to call disconnect before going on"
         ),
     ]
 
@@ -272,6 +297,7 @@ class Stop(Message):
 # ---- replies
 
 
+Part: TypeAlias = Literal["resolve", "operations", "recovery", "scenarios", "check", "collect"]
 Capability: TypeAlias = Literal["clients", "replace", "concurrent", "partition", "pause", "growing_queues"]
 
 
@@ -282,7 +308,7 @@ class Introduction(Message):
     name: Text
     language: Text
     version: Text
-    parts: Annotated[list[Literal["resolve", "operations", "scenarios", "check", "collect"]], Meta(min_length=1)]
+    parts: Annotated[list[Part], Meta(min_length=1)]
     semantics: Annotated[Text, Meta(description="the repairs that it has, as --semantics names them")]
     capabilities: Annotated[
         list[Capability],
@@ -389,6 +415,9 @@ else:
     AskedCall = functools.reduce(operator.or_, ASKED.values()) | Notice
 
 
+ShownMarks: TypeAlias = dict[records.Id, records.Marks] | UnsetType
+
+
 class Answered(Message):
     """The reply to RunResolve or RunOperation, with exactly one of result, call, skipped and error."""
 
@@ -400,13 +429,59 @@ class Answered(Message):
     call: Annotated[AskedCall | UnsetType, Meta(description="a call that an operation makes; answered by Effects")] = (
         UNSET
     )
+    behind: Annotated[ShownMarks, Meta(description="with call: the present marks of each PFS that has any")] = UNSET
     skipped: Annotated[Reason | UnsetType, Meta(description="why the request is not supported")] = UNSET
     error: Annotated[Reason | UnsetType, Meta(description="why the request failed")] = UNSET
 
     def __post_init__(self) -> None:
-        """Require exactly one outcome. Raise ValueError."""
-        if sum(part is not UNSET for part in (self.result, self.call, self.skipped, self.error)) != 1:
-            raise ValueError("Expected exactly one of `result`, `call`, `skipped` and `error`")
+        _require_one_outcome(self, "call")
+
+
+DISK_CALLS: Final = {
+    **dict.fromkeys(("remount", "retire", "root_tid", "volume_tid"), ("slot",)),
+    **dict.fromkeys(("sync", "promise", "restamp"), ("slot", "tid")),
+    "copy": ("source", "slot"),
+}
+"""The calls of the plain port's ``Disks``, with their arguments."""
+
+
+class DiskCall(Message):
+    """A call on a whole node. Only copy has a source, and only sync, promise and restamp have a tid."""
+
+    f: Literal["sync", "copy", "remount", "retire", "root_tid", "volume_tid", "promise", "restamp"]
+    slot: Node
+    source: Node | UnsetType = UNSET
+    tid: records.U64 | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        """Require the arguments of this call. Raise ValueError."""
+        names = DISK_CALLS[self.f]
+        if (self.source is not UNSET, self.tid is not UNSET) != ("source" in names, "tid" in names):
+            raise ValueError(f"Expected the arguments {' and '.join(names)} of {self.f}")
+
+
+class Recovered(Message):
+    """The result of a function of the recovery, and the state of the PFS after it."""
+
+    error: I32
+    behind: records.Marks
+    tid: records.U64
+
+
+class Recovering(Message):
+    """The reply to RunRecovery, with exactly one of result, call, skipped and error."""
+
+    run: Number
+    result: Recovered | UnsetType = UNSET
+    call: Annotated[DiskCall | UnsetType, Meta(description="answered by Effects, with ret")] = UNSET
+    behind: Annotated[records.Marks | UnsetType, Meta(description="with call: the present marks")] = UNSET
+    skipped: Reason | UnsetType = UNSET
+    error: Reason | UnsetType = UNSET
+
+    def __post_init__(self) -> None:
+        _require_one_outcome(self, "call")
+        if (self.call is UNSET) != (self.behind is UNSET):
+            raise ValueError("Expected `behind` if and only if there is a `call`")
 
 
 Ended: TypeAlias = Literal["acknowledged", "refused", "unknown", "done", "read", "shown"]
@@ -482,14 +557,15 @@ class Voted(Message):
         _require_one_outcome(self)
 
 
-def _require_one_outcome(reply: Stepped | Voted) -> None:
-    if sum(part is not UNSET for part in (reply.result, reply.skipped, reply.error)) != 1:
-        raise ValueError("Expected exactly one of `result`, `skipped` and `error`")
+def _require_one_outcome(reply: Answered | Recovering | Stepped | Voted, *further: str) -> None:
+    names = ("result", *further, "skipped", "error")
+    if [getattr(reply, name) for name in names].count(UNSET) != len(names) - 1:
+        raise ValueError(f"Expected exactly one of `{'`, `'.join(names[:-1])}` and `error`")
 
 
 MESSAGES: Final = (
-    *(Start, RunResolve, RunOperation, Effects, RunScenario, RunStep, RunCheck, RunCollect, Stop),
-    *(Started, Answered, Stepped, Voted),
+    *(Start, RunResolve, RunOperation, RunRecovery, Effects, RunScenario, RunStep, RunCheck, RunCollect, Stop),
+    *(Started, Answered, Recovering, Stepped, Voted),
 )
 """All message types."""
 

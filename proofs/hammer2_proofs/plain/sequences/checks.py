@@ -4,7 +4,7 @@ import inspect
 import time
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 from unittest.mock import patch
 
 import hypothesis
@@ -18,8 +18,6 @@ from hammer2_proofs.plain.sequences.search import Search
 from hammer2_proofs.support.cpu_timer import cpu_limit
 
 RUNS: Final = 150
-SMALL_CLUSTERS: Final = ("M", "MM", "SM", "sm", "mm")
-"""These take any number of faults in each step. In larger ones, each node has at most one."""
 SETTINGS: Final = settings(
     settings.get_profile("default"),
     stateful_step_count=PlainMachine.rules_per_run,
@@ -34,6 +32,18 @@ Check = Callable[[], str]
 """It returns a line for the user, or raises Broken."""
 
 
+class Scope(NamedTuple):
+    """Some clusters to search, and the other arguments of ``Search``."""
+
+    clusters: tuple[str, ...]
+    file_type: str = "DATA"
+    faults_per_node: int = 1
+
+
+SCOPES: Final = (Scope(("M", "MM", "SM", "sm", "mm"), "INODE", faults_per_node=99), Scope(("MMM",)))
+DEEP_SCOPES: Final = (*SCOPES, Scope(("SMM", "smm", "mmm")), Scope(("MMM",), faults_per_node=2))
+
+
 class _Failed(BaseException):
     """Carries a report past Hypothesis, which would run the failure again if it were an Exception."""
 
@@ -45,17 +55,16 @@ def machine_checks(seed: int, deep: bool) -> list[Check]:
 
 def search_checks(deep: bool) -> list[Check]:
     """Return the searches, the quickest first."""
-    checks: list[Check] = [partial(run_search, SMALL_CLUSTERS, "INODE", faults_per_node=99)]
-    checks.append(partial(run_search, ("MMM",)))
-    if deep:
-        checks += [partial(run_search, ("SMM", "smm", "mmm")), partial(run_search, ("MMM",), faults_per_node=2)]
-    return checks
+    return [partial(run_search, *scope) for scope in (DEEP_SCOPES if deep else SCOPES)]
 
 
-def run_machine(seed: int, runs: int) -> str:
-    """Run the machine."""
+def run_machine(seed: int, runs: int, count: Callable[[], None] = lambda: None) -> str:
+    """Run the machine, and call ``count`` after each run."""
 
     class Reporting(PlainMachine):
+        def teardown(self) -> None:
+            count()
+
         def take(self, name: str, *nodes: int, faults: Plan = ()) -> None:
             try:
                 super().take(name, *nodes, faults=faults)
@@ -70,12 +79,20 @@ def run_machine(seed: int, runs: int) -> str:
     return f"Tested by the machine: {runs:,} runs on one to eight nodes, with seed {seed}"
 
 
-def run_search(clusters: tuple[str, ...], file_type: str = "DATA", faults_per_node: int = 1) -> str:
-    """Search some clusters to their fixed points."""
+def run_search(
+    clusters: tuple[str, ...],
+    file_type: str = "DATA",
+    faults_per_node: int = 1,
+    count: Callable[[], None] = lambda: None,
+) -> str:
+    """Search some clusters to their fixed points, and call ``count`` for each state."""
     started, counts = time.process_time(), []
     # The contracts of this vote are proved, and would take most of the time.
     with patch.object(vote, "decide", inspect.unwrap(vote.decide)), cpu_limit(STEP_SECONDS):
         for roles in clusters:
-            states = sum(1 for _ in Search(roles, file_type, faults_per_node).states())
+            states = 0
+            for _ in Search(roles, file_type, faults_per_node).states():
+                states += 1
+                count()
             counts.append(f"{states:,} states of {roles}")
     return f"Searched in every order: {', '.join(counts)}, in {time.process_time() - started:.0f} CPU-seconds"

@@ -73,6 +73,8 @@ class Nodes:
         """The faults that each node has had in this step."""
         self.remounted: set[int] = set()
         """The nodes that have been remounted in this step."""
+        self.unretired: set[int] = set()
+        """Those of them whose old chains the port has not retired."""
 
     # Faults
 
@@ -93,7 +95,7 @@ class Nodes:
 
     def begin_step(self) -> None:
         """Clear the record."""
-        self.faults, self.remounted = [set() for _ in self.slots], set()
+        self.faults, self.remounted, self.unretired = [set() for _ in self.slots], set(), set()
 
     def wait(self) -> set[int]:
         """Let any nodes disconnect, and return them."""
@@ -221,11 +223,16 @@ class Nodes:
         self.wait()
         if self.fails(slot, Fault.REMOUNT):
             return Error.IO
-        self.root_of(slot).error = self.files[slot].error = Error.IO  # a load takes no lock, so they need it now
+        self.root_of(slot).error = self.files[slot].error = Error.IO  # see ``retire``
         self.files[slot] = self._new_file(slot)
         self.buffers[slot] = self.disks[slot].content
         self.remounted.add(slot)
+        self.unretired.add(slot)
         return 0
+
+    def retire(self, slot: int) -> None:
+        """Note the call. The theorem demands it of an unmarked node, so ``remount`` can give the error at once."""
+        self.unretired.discard(slot)
 
     def root_tid(self, slot: int) -> int:
         """Return the tid of a node's root."""

@@ -30,6 +30,10 @@ Plan = tuple[tuple[int, str, int], ...]
 class Broken(Exception):
     """The theorem is false. The first line names the rule, and the others have a program that breaks it."""
 
+    def __init__(self, lines: list[str], program: "Program") -> None:
+        super().__init__("\n".join(lines))
+        self.program = program
+
 
 class PlannedNodes(Nodes):
     """Nodes that have the faults of a plan, and no others unless they are down."""
@@ -162,21 +166,21 @@ def broken_by(program: Program, error: Exception) -> Broken:
         return other is not None and identity_of(other) == identity_of(error)
 
     if isinstance(error, TimeoutError):  # each try would take as long again
-        return Broken("\n".join(["every step must end", str(program), first_frames(error)]))
+        return Broken(["every step must end", str(program), first_frames(error)], program)
     if not fails(program):
         cause = "The port has state outside its arguments: this program has failed once, and now it does not."
-        return Broken("\n".join([rule_broken_by(error), cause, str(program), first_frames(error)]))
+        return Broken([rule_broken_by(error), cause, str(program), first_frames(error)], program)
     program = shrink(program, Program.simpler, fails)
     run, last = program.execute()
     lines = [rule_broken_by(last or error), str(program), "It ends in this state:"]
-    return Broken("\n".join([*lines, *drawn(run.client), first_frames(last or error)]))
+    return Broken([*lines, *drawn(run.client), first_frames(last or error)], program)
 
 
 def drawn(client: Client) -> Iterator[str]:
     """Yield a line for the client, and one for each node."""
     nodes, file = client.nodes, client.file
     contents = f"expects {_content(client.expected)}; a quorum has stored {_content(client.durable)}"
-    yield f"  client  {contents}; tid {_tid(nodes.pfs.tid)}; stored count of masters {nodes.pfs.nmasters}"
+    yield f"  client  {contents}; tid {tid_text(nodes.pfs.tid)}; stored count of masters {nodes.pfs.nmasters}"
     if file is not None:
         members = [slot for slot in nodes.slots if file.array[slot].chain is not None]
         yield f"  lock    members {members}, focus {file.focus}, error {file.error}"
@@ -187,8 +191,8 @@ def drawn(client: Client) -> Iterator[str]:
             "sound" if slot in client.sound else "not sound",
             "marked" if slot in nodes.pfs.behind else "unmarked",
             f"memory {_content(nodes.content(slot))}{' (modified)' if is_modified else ''}",
-            f"disk {_content(disk.content)} at tid {_tid(disk.tid)}",
-            f"volume tid {_tid(nodes.volume_tids[slot])}",
+            f"disk {_content(disk.content)} at tid {tid_text(disk.tid)}",
+            f"volume tid {tid_text(nodes.volume_tids[slot])}",
         ]
         yield f"  node {slot}  {', '.join(words)}"
 
@@ -202,6 +206,6 @@ def _content(content: bytes) -> str:
     return "#" + "+".join(str(byte) for byte, _ in Counter(content).most_common(3))
 
 
-def _tid(tid: int) -> str:
+def tid_text(tid: int) -> str:
     """Write a tid as its epoch and its count."""
     return "{}.{}".format(*divmod(tid, EPOCH))

@@ -62,6 +62,7 @@ class Client:
         for node in nodes.slots:
             if node not in nodes.pfs.behind:
                 assert nodes.content(node) == self.expected, "a node that lacks the last write must be marked"
+                assert node not in nodes.unretired, "after a remount, a node's old chains must be retired"
             assert node in self.sound or node in nodes.pfs.behind, "a node that is not sound must be marked"
             assert node not in self.sound or node not in nodes.pfs.behind, "a sound node must not be marked"
             assert self.file is not None or not nodes.files[node].locks, "no lock may be left"

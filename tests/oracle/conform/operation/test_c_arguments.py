@@ -101,7 +101,7 @@ def reply_to(tmp_path_factory):
 
     def reply(op, body):
         with closing(Examination([str(directory / "port"), str(bodies.index((op, body)))], 60)) as port:
-            return port.perform(question(op), lambda call: NOTHING.get(SAID[type(call)], {}))
+            return port.perform(question(op), lambda call, _: NOTHING.get(SAID[type(call)], {}))
 
     return reply
 

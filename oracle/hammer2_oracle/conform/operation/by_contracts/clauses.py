@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.conform.operation.calls import CALLS
 from hammer2_oracle.conform.operation.case import MAX_CALLS
+from hammer2_oracle.conform.operation.notices import MARKING
 from hammer2_spec.original import effects
 from hammer2_spec.original.breach import Breach, Stage
 from hammer2_spec.original.effects import conservation, data, frames, reference
@@ -62,6 +63,12 @@ CLEAN_BLOCK: Final = Clause(
 )
 NO_PARENT: Final = Clause("a deletion without a parent fails", "It changes nothing.")
 NEW_IDS: Final = Clause("no two snapshots get the same id", "A port may draw its own ids, but they must be random.")
+MARK_FIRST: Final = Clause(
+    "a node is marked before its member is unlocked",
+    "If a write marks a node, it does so before it unlocks that node's member of an argument. "
+    "Otherwise another thread could lock the member, and read it as sound. "
+    "A successful `create` is exempt: it keeps a quorum locked, and learns only after the unlock that it stands.",
+)
 OF_EVERY_PORT: Final = (ENDS, ENDS_NORMALLY, RIGHT_FORM, KNOWN_OBJECTS, RIGHT_ARGUMENTS)
 OF_ONE_OPERATION: Final = {"load_async": CLEAN_BLOCK, "delete": NO_PARENT, "snapshot": NEW_IDS}
 CHAIN_LAYER: Final = "The assumptions of the chain layer"
@@ -98,4 +105,6 @@ def clauses_of(operation: str) -> list[Clause]:
     general = frames.rules_of(frames.FRAMES.get(operation, frames.Frame()))
     rules = dict.fromkeys([*filter(binds_a_port, own), *later, *general, *CONSERVATION])
     of_its_messages = [OF_ONE_OPERATION[operation]] if operation in OF_ONE_OPERATION else []
+    if operation in MARKING:
+        of_its_messages.append(MARK_FIRST)
     return [*map(clause_of, rules), *of_its_messages, *OF_EVERY_PORT]

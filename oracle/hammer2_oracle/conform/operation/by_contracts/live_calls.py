@@ -24,7 +24,7 @@ from hammer2_oracle.conform.operation.by_contracts.model import RebuiltModel
 from hammer2_oracle.conform.operation.case import MAX_CALLS, NOTHING, ModelledCase
 from hammer2_oracle.conform.operation.checker import SAID
 from hammer2_oracle.conform.operation.notices import Notices, name_of, read_error
-from hammer2_oracle.conform.port.messages import AskedCall, Delivered
+from hammer2_oracle.conform.port.messages import AskedCall, Delivered, ShownMarks
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.recorded import VDIR, Diverged, blockref_record, unpack
@@ -76,13 +76,13 @@ class LiveCalls:
             {owner_of(chain): cparent.array[slot] for slot, chain in cparent.members()} if cparent else {}
         )
 
-    def __call__(self, said: AskedCall) -> dict[str, Any]:
+    def __call__(self, said: AskedCall, behind: ShownMarks) -> dict[str, Any]:
         """Return the effects of a message. Raise Diverged after too many."""
         self._messages += 1
         if self._messages > MAX_CALLS:
             self.broken = self.broken or broken(ENDS, "the number of calls", "unlimited", f"at most {MAX_CALLS:,}")
             raise Diverged(ENDS.name, None, None)
-        of_a_notice = self.notices.answer(said)
+        of_a_notice = self.notices.answer(said, behind)
         if self.broken is None:
             try:
                 return self._answer(said) if of_a_notice is None else self._note(said) or of_a_notice

@@ -14,6 +14,7 @@ from hammer2_oracle.conform.operation.by_contracts.clauses import (
     CLEAN_BLOCK,
     CONSERVATION,
     ENDS_NORMALLY,
+    MARK_FIRST,
     NO_PARENT,
     RIGHT_FORM,
     Broken,
@@ -119,6 +120,9 @@ class Performance:
             if not answer:
                 found = "of a shape that this clause cannot read"
                 return broken(clause_of(rule), "the reply", found, "as the clause says")
+        if late := self.below.notices.late_mark(self._question, done):
+            subject = f"at chain_unlock(chain {late.chain}), the set of marked nodes"
+            return broken(MARK_FIRST, subject, late.shown, f"{late.due}, which adds the node of that member")
         return None
 
     def _rules(self, observed: frames.Observed) -> Iterator[tuple[Rule, Iterable[object]]]:

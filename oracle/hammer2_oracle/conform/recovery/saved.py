@@ -1,0 +1,60 @@
+"""A sequence of the theorem's steps, as a divergence holds it."""
+
+from typing import Annotated, Final, Self
+
+from msgspec import Meta
+
+from hammer2_oracle.conform.port.messages import Message, Node
+from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.plain.sequences.nodes import Fault
+from hammer2_proofs.plain.sequences.program import Program, Step
+from hammer2_proofs.plain.sequences.theorem import AT_ANY_TIME, WITH_A_LOCK, WITHOUT_A_LOCK
+
+STEPS: Final = (*AT_ANY_TIME, *WITH_A_LOCK, *WITHOUT_A_LOCK, "restart", "stop", "revive")
+Small = Annotated[int, Meta(ge=0, le=1_000)]
+
+
+class SavedStep(Message):
+    """A step, and the faults in it."""
+
+    do: Annotated[str, Meta(description=", ".join(STEPS))]
+    arguments: Annotated[tuple[Small, ...], Meta(description="a node; for raise_epoch also the epoch")] = ()
+    faults: Annotated[
+        tuple[tuple[Node, Fault, Small], ...], Meta(description="[node, kind, n]: it comes at its nth chance")
+    ] = ()
+
+
+class SavedSequence(Message):
+    """The nodes, and the steps that one client takes on them."""
+
+    roles: Annotated[str, Meta(pattern="^[MSms]{1,8}$", description="M: master, S: slave; m and s are soft ones")]
+    file_type: Annotated[str, Meta(pattern="^(DATA|INODE)$")]
+    nmasters: Annotated[Small, Meta(le=255, description="the stored count of masters")]
+    steps: Annotated[list[SavedStep], Meta(max_length=10_000)]
+
+    @classmethod
+    def of(cls, program: Program) -> Self:
+        """Convert a program."""
+        roles, file_type, *count = program.start
+        steps = [
+            SavedStep(name, arguments, tuple((node, Fault(kind), chance) for node, kind, chance in faults))
+            for name, arguments, faults in program.steps
+        ]
+        return cls(roles, file_type, count[0] if count else roles.count("M"), steps)
+
+    @property
+    def program(self) -> Program:
+        """The program to execute."""
+        steps = tuple(Step(step.do, step.arguments, step.faults) for step in self.steps)
+        return Program((self.roles, self.file_type, self.nmasters), steps)
+
+    def require_possible(self) -> None:
+        """Raise ValueError for what no check can have found, so that no port is blamed for it."""
+        if not {step.do for step in self.steps} <= {*STEPS}:
+            raise ValueError(f"Expected only the steps {', '.join(STEPS)} - at `$.question.steps`")
+        _, error = self.program.execute()
+        if error:
+            raise ValueError(f"the plain port cannot take these steps: {error}")
+
+    def __str__(self) -> str:
+        return f"{self.roles}, {counted(len(self.steps), 'step')}"
