@@ -266,7 +266,7 @@ class Examination:
             decoder = RECOVERY_DECODER
             self._implementation.send(RunRecovery(number, asked))
         while True:
-            said = self._decoded(decoder, (number,))
+            said: Any = self._decoded(decoder, [number])
             if said.call is UNSET:
                 return said
             self._implementation.send(Effects(number, answer(said)))

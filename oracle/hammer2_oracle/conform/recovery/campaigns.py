@@ -7,6 +7,7 @@ from hammer2_oracle.conform.port.examination import Examination, GivenUp
 from hammer2_oracle.conform.recovery.conversations import Abandoned
 from hammer2_oracle.conform.recovery.judgement import RecoveryJudgement, judge_sequence
 from hammer2_oracle.conform.recovery.stand_ins import standing_in
+from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_proofs.plain.sequences.checks import DEEP_SCOPES, SCOPES, Check, run_machine, run_search
 from hammer2_proofs.plain.sequences.program import Broken
 
@@ -30,7 +31,7 @@ def first_failure(
 ) -> RecoveryJudgement | None:
     """Run the checks until one fails, and return its shortest sequence. Raise GivenUp."""
     try:
-        with standing_in(examination, operations):
+        with standing_in(examination, operations), rare_garbage_collection():
             for campaign, check in checks:
                 begin(campaign)
                 passed(check())
