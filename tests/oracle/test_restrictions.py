@@ -1,6 +1,8 @@
 """A run that left out most of its checks is undecided, and a chosen restriction is named in every report."""
 
 import json
+import lzma
+import re
 import shlex
 import sys
 from collections import Counter
@@ -20,7 +22,7 @@ from hammer2_oracle.terminal.restrictions import Gap, left_out, restricted
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec import SEED
 from tests.support.optional_packages import needs_packages
-from tests.support.paths import PORTS
+from tests.support.paths import PORTS, ROOT
 
 VOTES = ("--decision", "check", "--slots", "1", "--examples", "0")
 WRITE = [{"process": 0, "type": kind, "f": "write", "value": 1} for kind in ("invoke", "ok")]
@@ -100,11 +102,11 @@ def test_an_adapter_that_declares_capabilities_has_chosen_its_restriction():
     "option", ["--profile one-node", "--profile synchronous", "--properties-only", "--semantics auto"]
 )
 def test_a_chosen_restriction_is_in_the_last_line_and_in_every_report(option):
-    words = (*VOTES, *option.split(), *port("vote_port.py", "upstream"))
+    words = (*VOTES, "--accept", "known-defects", *option.split(), *port("vote_port.py", "upstream"))
     result = run("conform", "--junit", "report.xml", "--html", "report.html", *words)
     assert result.exit_code == ExitStatus.AGREE
     restrictions = json.loads(run("conform", "--json", *words).stdout)["restrictions"]
-    expected = {option, "--decision check", "--slots 1", "--examples 0"}
+    expected = {option, "--decision check", "--slots 1", "--examples 0", "--accept known-defects"}
     assert {entry["option"] for entry in restrictions} == expected
     for text in (last_line(result), str([skip.message for skip in junit_results()]), Path("report.html").read_text()):
         assert all(f"({chosen})" in text for chosen in expected)
@@ -158,13 +160,96 @@ def test_fixed_divergences_do_not_hide_a_failed_concurrent_test():
 )
 def test_records_without_an_answer_are_undecided(records):
     Path("records.jsonl").write_text("".join(json.dumps(record) + "\n" for record in records))
-    assert_needs_accept("unanswered", "check", "records.jsonl")
+    assert_needs_accept("unanswered", "check", "--semantics", "repaired", "records.jsonl")
+
+
+def write_events(*rows, file="history.jsonl"):
+    events = (dict(zip(("process", "type", "f", "value", "time"), row, strict=False)) for row in rows)
+    Path(file).write_text("".join(json.dumps(event) + "\n" for event in events))
+
+
+def operation(f, value, outcome="ok", times=(None, None), process=0):
+    return (process, "invoke", f, value, times[0]), (process, outcome, f, value, times[1])
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        (*operation("write", 1, "fail"), *operation("read", None)),
+        (*operation("write", 1, "info"), *operation("read", None, process=1)),
+        (*operation("read", None), *operation("write", 1)),
+        (*operation("write", 1), *operation("remove", None), *operation("read", None)),
+        (*operation("write", 1), *operation("cas", [2, 3], "fail")),
+        operation("cas", [None, 1]),
+    ],
+    ids=["failed write", "timeout", "early read", "removed", "cas misses another value", "cas finds nothing"],
+)
+def test_a_history_that_a_store_without_memory_would_give_is_undecided(rows):
+    write_events(*rows)
+    assert_needs_accept("unanswered", "check", "history.jsonl")
+
+
+@pytest.mark.parametrize("seen", [("read", 1), ("cas", [1, 2]), ("cas", [None, 2], "fail")])
+def test_one_answer_that_shows_a_change_decides_a_history(seen):
+    write_events(*operation("write", 1, "info", process=1), *operation(*seen))
+    assert run("check", "history.jsonl").exit_code == ExitStatus.AGREE
+
+
+@pytest.mark.parametrize(
+    "time", [int, float, str, lambda n: 2**62 + n, lambda n: f"2027-01-01T00:00:{n:02}Z"], ids=range(5)
+)
+def test_times_that_contradict_the_lines_leave_a_history_undecided(time):
+    write = operation("write", 1, times=(time(10), time(20)))
+    stale, fresh = (operation("read", value, times=(time(50), time(59)), process=1) for value in (None, 1))
+    write_events(*stale, *write, *operation("read", 1))
+    assert_needs_accept("line-order", "check", "history.jsonl")
+    write_events(*write, *stale)
+    assert run("check", "history.jsonl").exit_code == ExitStatus.DIFFER
+    write_events(*fresh, *write)  # only the order of the lines is wrong
+    assert run("check", "history.jsonl").exit_code == ExitStatus.UNDECIDED
+    assert run("check", "--accept", "line-order", "history.jsonl").exit_code == ExitStatus.DIFFER
+
+
+def test_times_that_change_no_order_of_operations_are_harmless():
+    write, read = operation("write", 1, times=(2, 5)), operation("read", 1, times=(1, 4), process=1)
+    write_events(
+        write[0], read[0], ("nemesis", "info", "stop", None, 99), write[1], read[1], (0, "invoke", "read", None, 5)
+    )
+    assert run("check", "history.jsonl").exit_code == ExitStatus.AGREE
+
+
+def named_defects(*words):
+    restrictions = json.loads(run(words[0], "--json", *words[1:]).stdout)["restrictions"]
+    return {number for entry in restrictions for number in re.findall(r"\b[QRS]\d\d\b", entry["what"])}
+
+
+@pytest.mark.slow
+def test_a_port_with_the_defects_of_upstream_is_undecided_until_the_user_names_them():
+    upstream = port("vote_port.py", "upstream")
+    assert_needs_accept("known-defects", "conform", *VOTES, *upstream)
+    of_check = {f"Q{number:02}" for number in range(1, 14)} - {"Q02", "Q06", "Q11"}
+    assert named_defects("conform", *VOTES, *upstream) == of_check
+    assert "Q01" not in named_defects("conform", *VOTES, "--profile", "one-node", *upstream)
+    for option in ("--properties-only", "--semantics=auto", "--accept=skipped"):
+        assert run("conform", *VOTES, option, *upstream).exit_code == ExitStatus.UNDECIDED
+    assert run("conform", *VOTES, "--semantics", "upstream", *upstream).exit_code == ExitStatus.AGREE
+    assert not named_defects("conform", *VOTES, "--semantics", "repaired", *port("vote_port.py", "repaired"))
+
+
+def test_records_with_the_defects_of_upstream_are_undecided_until_the_user_names_them():
+    with lzma.open(ROOT / "data/golden/sync-public.jsonl.xz") as lines:
+        Path("pass.jsonl").write_bytes(next(lines))
+    assert_needs_accept("known-defects", "check", "pass.jsonl")
+    assert_needs_accept("known-defects", "check", "--decision", "sync", "pass.jsonl")
+    assert run("check", "--semantics", "upstream", "pass.jsonl").exit_code == ExitStatus.AGREE
+    all_defects = named_defects("check", "pass.jsonl")
+    assert all_defects - named_defects("check", "--decision=sync", "--semantics=+resize", "pass.jsonl") == {"S02"}
 
 
 def write_history(name, *processes, key="x"):
-    """Write a linearizable history, in which the processes read at the same time."""
-    events = [
-        {"process": process, "type": kind, "f": "read", "key": key, "value": None}
+    """Write a linearizable history, in which the processes read a new value at the same time."""
+    events = [event | {"process": processes[0], "key": key} for event in WRITE] + [
+        {"process": process, "type": kind, "f": "read", "key": key, "value": 1}
         for kind in ("invoke", "ok")
         for process in processes
     ]
@@ -212,7 +297,7 @@ def test_replay_reads_subdirectories():
 @pytest.mark.parametrize("words", [("--semantics", "repaired"), ("--semantics=repaired",)])
 def test_an_option_that_went_to_the_port_is_named(words):
     command = ("--", "sh", "-c", shlex.join(port("vote_port.py", "upstream")[1:]), "port", "--of-the-port", *words)
-    result = run("conform", *VOTES, *command)
+    result = run("conform", *VOTES, "--accept", "known-defects", *command)
     assert result.exit_code == ExitStatus.AGREE
     assert "--semantics follows the port's command" in last_line(result)
     assert "--of-the-port" not in last_line(result)
@@ -224,7 +309,10 @@ def test_a_failed_start_leaves_no_earlier_report():
     reports = ("--junit", "report.xml", "--html", "report.html")
     write_history("history.jsonl", 0, 1)
     for passing, failing in [
-        (("conform", *reports, *VOTES, *port("vote_port.py", "upstream")), ("conform", *reports, "--", "./absent")),
+        (
+            ("conform", *reports, *VOTES, "--semantics", "upstream", *port("vote_port.py", "upstream")),
+            ("conform", *reports, "--", "./absent"),
+        ),
         (("check", *reports[2:], "history.jsonl"), ("check", *reports[2:], "absent.jsonl")),
         (
             ("verify", *reports, "--json", "report.json", "locking"),

@@ -124,7 +124,8 @@ def sequential(*operations):
 def test_a_missing_initial_value_is_named_with_the_option_that_works(operations, initial):
     result = run(text := sequential(*operations))
     (option,) = shlex.split(re.search("If so, pass (.*)", result.stdout)[1])
-    assert (result.exit_code, run(text, option).exit_code, run(text, "--initial=other").exit_code) == (1, 0, 1)
+    fitting = run(text, option, "--accept=unanswered")
+    assert (result.exit_code, fitting.exit_code, run(text, "--initial=other").exit_code) == (1, 0, 1)
     assert json.loads(run(text, "--json").stdout)["histories"][0]["fitting_initial"] == [initial]
 
 
@@ -145,7 +146,7 @@ def test_no_initial_value_excuses_a_stale_read():
 
 @pytest.mark.parametrize(("option", "status"), [("a", 0), (":a", 0), ('"a"', 0), ("nil", 1), ("1.5", 2), ("[1]", 2)])
 def test_the_initial_value_is_written_as_in_a_history(option, status):
-    assert run(sequential(("read", "a")), "--initial", option).exit_code == status
+    assert run(sequential(("read", "a")), "--initial", option, "--accept=unanswered").exit_code == status
 
 
 def test_a_recorded_history_is_read_back_unchanged(tmp_path):

@@ -50,7 +50,7 @@ def check(tmp_path):
 
 @pytest.mark.slow
 def test_a_disk_is_predicted_and_a_correct_replica_is_not(check):
-    assert check(load("disk")[::5], *PATCHED).exit_code == 0
+    assert check(load("disk")[::5], *PATCHED, "--accept=no-log").exit_code == 0
     assert check(load("cured")[:5], *PATCHED).exit_code == 1
     for wrong in ({"log": []}, {"end": "hang"}, {"passes": 0}):
         assert check([load("disk")[0] | wrong], *PATCHED).exit_code == 1
@@ -77,7 +77,8 @@ def test_the_properties_find_s17_at_a_later_child(check):
 def test_the_real_crash_after_step_3_needs_a_create_that_fails_halfway(check):
     crash = json.loads((RECORDS / "full-step3.json").read_text())
     forms = [crash, crash | {"halfway": True}, crash | {"halfway": False}]
-    assert [check([record], *PATCHED).exit_code for record in forms] == [0, 0, 1]
+    assert [check([record], *PATCHED, "--accept=no-tree").exit_code for record in forms] == [0, 0, 1]
+    assert check([crash], *PATCHED, "--accept=no-log").exit_code == 3
     assert "the_thread_never_panics" in check([crash], "--properties-only").stdout
 
 
@@ -89,7 +90,9 @@ def test_the_schema_and_the_reader_require_the_same_fields(check, name):
     for field in record:
         is_optional = field in ("id", "k")
         assert validator.is_valid(without(record, field)) == is_optional
-        assert check([without(record, field)]).exit_code == (0 if is_optional else 2)
+        assert check([without(record, field)], "--accept=known-defects", "--accept=no-log").exit_code == (
+            0 if is_optional else 2
+        )
 
 
 @pytest.mark.slow
@@ -126,5 +129,7 @@ def test_a_block_that_was_not_allocated_is_missing_under_the_masters_tid():
 
 
 def test_an_omitted_log_is_a_restriction(check):
-    result = check(load("disk")[:2], *PATCHED)
+    records = load("disk")[:2]
+    assert check(records, *PATCHED, "--accept=no-tree").exit_code == 3
+    result = check(records, *PATCHED, "--accept=no-log")
     assert (result.exit_code, result.stdout.splitlines()[-1].count("the log is not compared")) == (0, 1)

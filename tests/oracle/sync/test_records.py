@@ -54,7 +54,7 @@ def check(tmp_path, capsys):
 @pytest.mark.slow
 def test_recordings_agree_beside_records_of_collect(check):
     collect = {"id": 1, "k": "scan", "m": 1, "t": [6], "ev": []}
-    status, out, _ = check([collect, *recordings(), collect], "--json")
+    status, out, _ = check([collect, *recordings(), collect], "--json", "--semantics", "upstream")
     assert (status, json.loads(out)["agreed"]) == (0, 242)
 
 
@@ -95,8 +95,8 @@ def test_a_divergence_lists_its_fields_and_needs_no_semantics(check):
 
 
 def test_a_refused_record_is_not_reproduced_with_other_semantics(check):
-    status, out, _ = check([edited(["limit"], 200_000)], "--semantics", "upstream")
-    assert (status, "Reproduce with" in out, "--semantics" in out) == (2, True, False)
+    status, out, _ = check([edited(["limit"], 200_000)], "--decision", "sync", "--semantics", "upstream")
+    assert (status, "Reproduce with" in out, "--semantics upstream " in out) == (2, True, True)
 
 
 def test_the_optional_inputs_are_written_as_they_were_read():

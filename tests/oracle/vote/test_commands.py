@@ -79,7 +79,8 @@ def test_a_malformed_record_gets_one_line(name, change, field):
 @pytest.mark.parametrize(
     ("command", "status"),
     [
-        ("check --decision check -", 0),
+        ("check --decision check -", 3),
+        ("check --decision check --semantics upstream -", 0),
         ("check --semantics repaired -", 1),
         ("check --semantics +clear_flags --decision check -", 1),
         ("check --decision collect -", 2),

@@ -14,6 +14,7 @@ GAPS: Final = {
     "the data at a flush": Gap.NO_FLUSHED_DATA,
     "the returned error": Gap.NO_RETURNED_ERRORS,
     "the next attempt after a failed read": Gap.NO_FAILED_READS,
+    "the order of marks and unlocks": Gap.NO_MARKS_AT_CALLS,
 }
 """The name under which a user accepts each part that a port has not shown."""
 

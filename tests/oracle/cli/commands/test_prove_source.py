@@ -10,8 +10,10 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
+from hammer2_oracle.cli.reports import prove_source
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.c_prover import claims, proof
+from hammer2_proofs.c_prover.samples import samples
 from hammer2_proofs.upstream.vote.cases import cases
 from hammer2_proofs.upstream.vote.evaluation import answer
 from hammer2_spec.upstream.vote.findings import FINDINGS
@@ -304,6 +306,34 @@ def test_the_report_says_what_was_read_and_what_was_assumed():
     assert (broken.exit_code, again.exit_code) == (1, 1)
 
 
+@pytest.fixture
+def one_proved_slot(monkeypatch):
+    """Leave all larger sizes to the test, and run only its first calls."""
+    monkeypatch.setitem(prove_source.DEFAULT_SLOTS, "check", 1)
+    monkeypatch.setattr(proof, "samples", lambda slots: samples(slots)[:2] if slots == 8 else [])
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_proved_slot")
+def test_the_default_tests_the_sizes_that_it_does_not_prove():
+    claim = standings(prove(EXAMPLE, *CHECK, "--json"))["equals_the_reference"]
+    assert (claim["answer"], claim["proved_slots"], claim["tested_slots"]) == ("proved", [0, 1], [*range(2, 9)])
+    blind = edited(EXAMPLE, "if (!is_voter(pmp", "if (i == 7 || !is_voter(pmp")
+    report = json.loads(prove(blind, *CHECK, "--json").stdout)
+    assert (report["status"], report["claims"][1]["failed_slots"]) == (1, 8)
+    assert "--slots" not in report["reproduce"]
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("one_proved_slot")
+def test_ctrl_c_in_that_test_is_undecided(monkeypatch):
+    def interrupted(_slots):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(proof, "samples", interrupted)
+    assert prove(EXAMPLE, *CHECK).exit_code == 3
+
+
 @pytest.mark.slow
 def test_a_timeout_is_undecided():
     result = prove(EXAMPLE, *CHECK, "--timeout", "0.001")
@@ -323,7 +353,7 @@ def test_ctrl_c_reports_the_sizes_that_were_proved(monkeypatch):
     monkeypatch.setattr(proof.Proof, "_attempt", interrupted)
     result = prove(EXAMPLE, *CHECK)
     assert result.exit_code == 3
-    assert "proved for 0 to 1 slots, undecided for 2 to 4 slots" in result.stdout
+    assert "proved for 0 to 1 slots, undecided for 2 to 8 slots" in result.stdout
 
 
 @pytest.mark.parametrize(

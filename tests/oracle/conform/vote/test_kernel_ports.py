@@ -49,7 +49,7 @@ def build(*edits, files=EXAMPLE, check=True):
 
 
 def conform(*options):
-    result = run("conform", "--json", *options, "--", "./port")
+    result = run("conform", "--json", "--accept", "known-defects", *options, "--", "./port")
     report = json.loads(result.stdout)
     assert report["status"] == result.exit_code
     return report
@@ -295,7 +295,7 @@ def test_growing_queues_grow_on_every_node(edits, options, status, monkeypatch):
 NO_COUNTS = ("#define H2P_REFS(chain) ((chain)->refs)", "")
 
 
-def test_omitted_reference_counts_are_a_restriction():
+def test_omitted_reference_counts_are_undecided_until_accepted():
     build()
     assert "reference counts" not in str(conform(*QUICK)["restrictions"])
     header = Path("hammer2_vote.h")
@@ -305,7 +305,9 @@ def test_omitted_reference_counts_are_a_restriction():
     build()
     assert "no reference counts in " in str(conform(*QUICK)["restrictions"])
     build(LEAK, NO_COUNTS)
-    result = run("conform", *QUICK, "--junit", "report.xml", "--", "./port")
+    assert conform(*QUICK)["status"] == 3
+    accepted = ("--semantics", "upstream", "--accept", "no-reference-counts")
+    result = run("conform", *QUICK, *accepted, "--junit", "report.xml", "--", "./port")
     assert result.exit_code == 0
     assert "no reference counts" in result.stdout.splitlines()[-1]
     assert "no reference counts" in Path("report.xml").read_text()

@@ -52,7 +52,8 @@ def run(*words):
 
 
 def conform(*options, port=("./port",)):
-    result = run("conform", "--json", "--slots", "1", "--examples", "20", *options, "--", *port)
+    accepted = ("--accept", "known-defects", "--accept", "no-reference-counts")
+    result = run("conform", "--json", "--slots", "1", "--examples", "20", *accepted, *options, "--", *port)
     assert result.stderr == ""
     report = json.loads(result.stdout)
     assert report["status"] == result.exit_code
@@ -151,5 +152,6 @@ def test_vectors_name_what_their_profile_omitted(decision, profile):
     run("vectors", "--decision", decision, "--profile", profile, "--out", ".")
     table = [('"check_vectors.h"', f'"{decision}_vectors.h"'), ("test_check(check)", f"test_{decision}({decision})")]
     build(*table, flags=["-DVECTORS"])
-    for output in (subprocess.check_output(["./port"], text=True), run("check", f"{decision}.jsonl").stdout):
+    checked = run("check", "--semantics", "upstream", f"{decision}.jsonl")
+    for output in (subprocess.check_output(["./port"], text=True), checked.stdout):
         assert output.splitlines()[-1].count(f"(--profile {profile})") == 1
