@@ -35,10 +35,12 @@ class InProcess:
 
     def perform(self, question, below):
         operation = self.port.harness.Operation(**PLAIN.decode(msgspec.json.encode(question)))
+
+        def send(call, behind=msgspec.UNSET):
+            return below(CALL.decode(msgspec.json.encode(call)), behind)
+
         try:
-            state, outcome, result = self.port.perform(
-                operation, lambda call: below(CALL.decode(msgspec.json.encode(call)))
-            )
+            state, outcome, result = self.port.perform(operation, send)
             reply = {"state": state, "outcome": outcome} | ({} if result is ... else {"result": result})
             return REPLY.decode(msgspec.json.encode(reply))
         except Diverged as endless:

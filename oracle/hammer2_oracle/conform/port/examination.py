@@ -258,7 +258,7 @@ class Examination:
         """
         self._next_run_number()
         number = self._number
-        decoder: msgspec.json.Decoder[Any]
+        decoder: Any
         if isinstance(asked, OperationQuestion):
             decoder = DECODER
             self._implementation.send(RunOperation(number, asked))
@@ -266,7 +266,7 @@ class Examination:
             decoder = RECOVERY_DECODER
             self._implementation.send(RunRecovery(number, asked))
         while True:
-            said: Any = self._decoded(decoder, [number])
+            said = self._decoded(decoder, [number])
             if said.call is UNSET:
                 return said
             self._implementation.send(Effects(number, answer(said)))

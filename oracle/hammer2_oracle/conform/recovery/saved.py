@@ -29,7 +29,7 @@ class SavedSequence(Message):
 
     roles: Annotated[str, Meta(pattern="^[MSms]{1,8}$", description="M: master, S: slave; m and s are soft ones")]
     file_type: Annotated[str, Meta(pattern="^(DATA|INODE)$")]
-    nmasters: Annotated[Small, Meta(le=255, description="the stored count of masters")]
+    nmasters: Annotated[int, Meta(ge=0, le=255, description="the stored count of masters")]
     steps: Annotated[list[SavedStep], Meta(max_length=10_000)]
 
     @classmethod

@@ -3,6 +3,8 @@
 The theorem often fails some steps after the mistake. The first step in which the plain port acts otherwise shows that.
 """
 
+import inspect
+from collections import Counter
 from collections.abc import Callable, Iterator
 from difflib import ndiff
 from functools import partial
@@ -94,20 +96,23 @@ def transcribe(program: Program) -> Transcript:
     functions = {name: getattr(failures, name) for name in ("flush", "resync", "mount")}
     functions |= {name: getattr(writes, name) for name in ("modify", "modsync")}
     steps = {}
-    with replacing({function: partial(recorder.function, name, function) for name, function in functions.items()}):
+    # The contracts of the plain port make calls of their own.
+    with replacing({each: partial(recorder.function, name, inspect.unwrap(each)) for name, each in functions.items()}):
         for position, step in enumerate(program.steps):
             if not run.allows(step.name):
                 continue
             recorder.events = []
             steps[position] = step, recorder.events
-            before = set(pfs.behind), pfs.tid
+            marks, tid = set(pfs.behind), pfs.tid
             try:
                 run.take(step.name, *step.arguments, faults=step.faults)
             except Exception as error:  # noqa: BLE001 - the theorem fails with any exception
                 return Transcript(steps, run, error)
             finally:
-                if recorder.events or before != (pfs.behind, pfs.tid):
-                    recorder.events.append(f"marks {sorted(pfs.behind)}, tid {tid_text(pfs.tid)}")
+                if pfs.behind != marks:
+                    recorder.events.append(f"the marks become {sorted(pfs.behind)}")
+                if pfs.tid != tid:
+                    recorder.events.append(f"the client's tid becomes {tid_text(pfs.tid)}")
     return Transcript(steps, run, None)
 
 
@@ -118,10 +123,23 @@ def compared(of_the_port: Transcript, of_the_plain_port: Transcript) -> Iterator
     file_type = "an inode" if of_the_port.run.nodes.file_type == BrefType.INODE else "a data block"
     yield f"nodes: {roles}; stored count of masters {pfs.nmasters}; the file is {file_type}"
     yield "A tid is written as epoch.count, and all start at 0.1."
-    yield "+ is only in this port's run, and - only in that of the plain port. The first such line is often the cause."
+    yield "+ is only in this port's run, and - only in that of the plain port, which keeps every rule."
+    differences = []
     for number, (position, (step, events)) in enumerate(of_the_port.steps.items(), 1):
         yield f"{number}. {IN_WORDS.get(step.name, step.name).format(*step.arguments)}"
         _, others = of_the_plain_port.steps.get(position, (step, []))
         yield from (f"   {line}" for line in ndiff(others, events[:MAX_EVENTS]) if line[0] != "?")
+        if _effects(events) != _effects(others):
+            differences.append((number, _effects(events), _effects(others)))
     yield "It ends in this state:"
     yield from drawn(of_the_port.run.client)
+    for number, own, plain in differences[:1]:
+        yield f"The cause is probably in step {number}, the first with other effects than those of the plain port:"
+        for who, only in (("this port", own - plain), ("the plain port", plain - own)):
+            if only:
+                yield f"  only {who}: {'; '.join(only)}"
+
+
+def _effects(events: list[str]) -> Counter[str]:
+    """Leave out the order, the reads and the faults, in which a correct port may differ too."""
+    return Counter(event for event in events if not event.startswith(("root_tid", "volume_tid", " ")))
