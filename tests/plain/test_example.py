@@ -10,11 +10,11 @@ from click.testing import CliRunner
 
 from examples.repaired.adapter import Design
 from hammer2_oracle.cli import main
-from hammer2_plain import loading, structures
+from hammer2_plain import loading, locking, structures, topology
 from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injected
 from hammer2_proofs.original.interleavings import check_implementation
 from hammer2_spec.original.semantics import REPAIRED, parse
-from hammer2_spec.vocabulary import Error, PfsType
+from hammer2_spec.vocabulary import BrefType, Error, PfsType
 from tests.support.paths import ROOT
 
 EXAMPLE = ROOT / "examples" / "repaired"
@@ -77,6 +77,26 @@ def test_a_load_tries_each_master_until_a_read_succeeds(failing):
     below = SimpleNamespace(adjreadcounter=lambda _: None, io_getblk=read)
     loading.load_async(below, cluster, lambda iocb: delivered.append((iocb.chain, iocb.error)), None)
     assert delivered == [(chains[failing], 0) if failing < 3 else (None, Error.IO)]
+
+
+def test_a_creation_marks_a_damaged_node_before_it_unlocks_the_parent():
+    """In the cases of conform, only the undoing of a creation damages a parent."""
+    pfs = structures.Pfs([PfsType.MASTER], 1)
+    marks_at_unlocks = []
+
+    def damage(parent, *_):
+        parent.chain.error = Error.IO
+        return Error.IO
+
+    below = SimpleNamespace(
+        kmalloc=structures.Cluster,
+        kfree=lambda _: None,
+        chain_create=damage,
+        chain_unlock=lambda _: marks_at_unlocks.append(set(pfs.behind)),
+    )
+    directory = locking.from_chain(below, structures.Chain(structures.Blockref(BrefType.INODE), pmp=pfs))
+    error, _ = topology.create(below, directory, None, 1, 0, BrefType.DATA, 1024, 0)
+    assert (bool(error), marks_at_unlocks) == (True, [{0}])
 
 
 @pytest.mark.slow

@@ -192,10 +192,3 @@ def test_a_member_that_is_unlocked_before_its_node_is_marked_fails(mode):
     divergences = conform(*ONE_NODE, "--programs=1", *mode)["divergences"]
     assert divergences
     assert all("marked before its member is unlocked" in " ".join(each["rules"]) for each in divergences)
-
-
-def test_a_refused_creation_marks_the_damaged_nodes_before_it_unlocks_them():
-    offer("perform=port.perform, operations=['create']")
-    edit("topology.py", "    note_write(pmp, set(), touched - took)", "   ")
-    [divergence, *_] = conform("--programs=1", "--properties-only")["divergences"]
-    assert divergence["field"] == "a node is marked before its member is unlocked"
