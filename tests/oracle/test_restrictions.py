@@ -5,9 +5,11 @@ import lzma
 import re
 import shlex
 import sys
+import xml.etree.ElementTree as ET
 from collections import Counter
 from pathlib import Path
 
+import junitparser
 import pytest
 from click.testing import CliRunner
 from junitparser import JUnitXml
@@ -15,10 +17,11 @@ from junitparser import JUnitXml
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.cluster import saved_history
 from hammer2_oracle.conform.judging import CaseResult
+from hammer2_oracle.conform.output.junit import document_of, restriction_case
 from hammer2_oracle.conform.output.report import Report
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.history import History
-from hammer2_oracle.terminal.restrictions import Gap, left_out, restricted
+from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec import SEED
 from tests.support.optional_packages import needs_packages
@@ -106,6 +109,7 @@ def test_a_chosen_restriction_is_in_the_last_line_and_in_every_report(option):
     result = run("conform", "--junit", "report.xml", "--html", "report.html", *words)
     assert result.exit_code == ExitStatus.AGREE
     restrictions = json.loads(run("conform", "--json", *words).stdout)["restrictions"]
+    assert [suite.time > 0 for suite in JUnitXml.fromfile("report.xml")] == [True]
     expected = {option, "--decision check", "--slots 1", "--examples 0", "--accept known-defects"}
     assert {entry["option"] for entry in restrictions} == expected
     for text in (last_line(result), str([skip.message for skip in junit_results()]), Path("report.html").read_text()):
@@ -324,6 +328,14 @@ def test_a_failed_start_leaves_no_earlier_report():
         assert all(file.read_bytes() for file in files)
         assert run(*failing).exit_code == ExitStatus.BAD_INPUT
         assert not any(file.read_bytes() for file in files)
+
+
+def test_junit_has_only_the_attributes_that_jenkins_allows():
+    suite = junitparser.TestSuite("suite")
+    suite.add_testcase(restriction_case(Restriction("left out")))
+    root = ET.fromstring(document_of(suite, 1.23456))  # noqa: S314 - our own output
+    counts = {"name": "suite", "time": "1.235", "tests": "1", "failures": "0", "errors": "0"}
+    assert [root.attrib, root[0].attrib] == [counts, counts | {"skipped": "1"}]
 
 
 def test_a_failed_start_keeps_a_file_that_is_no_report():

@@ -30,7 +30,7 @@ COMMANDS = {
     f"conform --slots 0 -- {PYTHON} {PORTS}/faulty_port.py wrong": 1,
     "replay divergences": 1,
     "check vectors.jsonl": 0,
-    **{f"check {path.name}": 0 for path in ROOT.glob("data/golden/*.xz")},
+    **{f"check --semantics upstream {path.name}": 0 for path in ROOT.glob("data/golden/*.xz")},
     **{f"findings {arguments}": 0 for arguments in ("", "--json", "Q01", "S01", "F03", "P01")},
     "store init s": 2,
     "image info vectors.jsonl": 2,

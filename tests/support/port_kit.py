@@ -11,6 +11,8 @@ from hammer2_proofs.engines.mutation.injection import edited_text
 from hammer2_proofs.support.paths import PLAIN_PORT
 
 CALL, REPLY, PLAIN = msgspec.json.Decoder(AskedCall), msgspec.json.Decoder(Done), msgspec.json.Decoder()
+NO_NOTICES = ("no-flushed-data", "no-returned-errors", "no-failed-reads", "no-marks-at-calls")
+"""The gaps of a port that sends no notice, such as operations_port.py."""
 
 
 def copy_of_the_port(parent, *edits):

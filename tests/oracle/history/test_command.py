@@ -104,7 +104,7 @@ def test_a_failed_cas_follows_the_convention_of_the_format():
 
 def test_an_edn_get_returns_the_empty_string_for_an_absent_key():
     edn = '{:process 0 :type :invoke :f :get :key "a"} {:process 0 :type :ok :f :get :key "a" :value ""}'
-    assert (run(edn).exit_code, run(edn.replace("get", "read")).exit_code) == (0, 1)
+    assert (run(edn, "--accept=unanswered").exit_code, run(edn.replace("get", "read")).exit_code) == (0, 1)
 
 
 def sequential(*operations):

@@ -10,9 +10,11 @@ from click.testing import CliRunner
 from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
+from hammer2_oracle.terminal.restrictions import accept_words
 from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but, describe, parse
 from tests.support.c_kit import edited
 from tests.support.paths import PORTS
+from tests.support.port_kit import NO_NOTICES
 from tests.support.toolchain_kit import needs
 
 pytestmark = pytest.mark.slow
@@ -60,10 +62,11 @@ def unchecked(report):
 
 
 @pytest.mark.parametrize("semantics", [describe(all_but(*ACROSS_CALLS)), "repaired"])
-def test_the_reference_passes_and_the_pass_names_its_missing_notices(semantics):
-    report = conform(CONTRACTS, port=(*REFERENCE, semantics))
+def test_the_reference_passes_once_its_missing_notices_are_accepted(semantics):
+    report = conform(CONTRACTS, *accept_words(NO_NOTICES), port=(*REFERENCE, semantics))
     assert (report["status"], report["unchecked_operations"]) == (0, [])
-    assert len(unchecked(report)) == 3
+    needed = [each["option"] for each in report["restrictions"] if each["what"] in unchecked(report)]
+    assert sorted(needed) == sorted(f"--accept {gap}" for gap in NO_NOTICES[: 4 if semantics == "repaired" else 3])
     assert bool(report["known_defects"]) == (semantics != "repaired")
 
 
@@ -121,8 +124,18 @@ def test_leaving_out_a_notice_fixes_nothing(options):
     assert conform(*options)["status"] == 1
     build("H2O_LOAD_ASYNC", *NO_RETRY, "#define H2O_ENDS_READS", "")
     assert run("replay", "saved").exit_code == 3
-    report = conform(*options)
-    assert (report["status"], len(unchecked(report))) == (0, 1)
+    for gap, status in (("no-returned-errors", 3), ("no-failed-reads", 0)):
+        report = conform(*options, "--accept", gap)
+        assert (report["status"], len(unchecked(report))) == (status, 1)
+
+
+def test_a_baseline_does_not_switch_off_the_operations():
+    Path("known.json").write_text("{}")
+    build("H2O_SNAPSHOT|H2O_RESOLVE", *EARLY_FLUSH)
+    options = ("--baseline=known.json", "--examples=0")
+    assert conform(*options)["divergences"][0]["clause"]["name"].endswith("new ids")
+    assert conform(*options, "--semantics=auto")["status"] == 3
+    assert conform(*options, "--semantics=auto", "--accept=no-operations")["status"] == 0
 
 
 def test_inference_blames_no_repair_that_the_port_has():

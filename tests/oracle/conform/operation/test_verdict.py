@@ -26,7 +26,7 @@ def empty_directory(tmp_path, monkeypatch):
 
 
 def conform(options, *port):
-    return CliRunner().invoke(main, ["conform", *options, "--", sys.executable, *port])
+    return CliRunner().invoke(main, ["conform", "--accept=no-flushed-data", *options, "--", sys.executable, *port])
 
 
 def test_every_report_names_an_operation_without_an_agreeing_case():
