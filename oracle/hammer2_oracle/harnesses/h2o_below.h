@@ -38,9 +38,22 @@ static inline void h2o_begin_call(const char *function) {
     h2o_print("{\"run\":%" PRIu64 ",\"call\":{\"f\":\"%s\"", h2o_run, function);
 }
 
+/* Tell the port of the nodes that have disconnected during a call. */
+static inline void h2o_disconnect(const struct h2o_json *effects) {
+#ifdef H2O_RECOVERY
+    H2O_FOR_EACH(slot, h2o_find(effects, "disconnects")) {
+        hammer2_recovery_disconnect(h2o_pfss.objects[0], h2o_index(slot, H2O_SLOTS));
+    }
+#else
+    (void)effects;
+#endif
+}
+
 /* Send the call, and apply its effects on chains. Return all effects, for the caller to take its results. */
 static inline const struct h2o_json *h2o_end_call(void) {
-    h2o_print("}}");
+    h2o_print("}");
+    h2o_print_marks(H2O_MARKED_PFSS);
+    h2o_print("}");
     h2o_send();
     const struct h2o_json *effects = h2o_get(h2o_receive(), "fx");
 
@@ -51,6 +64,7 @@ static inline const struct h2o_json *h2o_end_call(void) {
     H2O_FOR_EACH(change, h2o_find(effects, "data")) {
         h2o_set_data(h2o_object(&h2o_chains, h2o_at(change, 0)), h2o_at(change, 1));
     }
+    h2o_disconnect(effects);
     return effects;
 }
 

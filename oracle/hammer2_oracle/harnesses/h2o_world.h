@@ -412,23 +412,34 @@ static inline void h2o_print_number_as_key(int number) {
     h2o_print("\"%d\":", number);
 }
 
-static inline void h2o_print_marks(void) {
+static inline void h2o_print_slots(unsigned mask) {
+    h2o_print("[");
+    for (int slot = 0; slot < H2O_SLOTS; slot++) {
+        if (mask & (1u << slot)) {
+            h2o_print_comma();
+            h2o_print("%d", slot);
+        }
+    }
+    h2o_print("]");
+}
+
+/* A call shows only the PFSs with marks. In a state, a PFS that is left out would keep its earlier ones. */
+enum h2o_which { H2O_EVERY_PFS, H2O_MARKED_PFSS };
+
+static inline void h2o_print_marks(enum h2o_which which) {
 #ifdef H2O_BEHIND
     h2o_print(",\"behind\":{");
     for (int number = 0; number < h2o_pfss.count; number++) {
         hammer2_pfs_t *pfs = h2o_pfss.objects[number];
 
-        h2o_print_number_as_key(number);
-        h2o_print("[");
-        for (int slot = 0; slot < H2O_SLOTS; slot++) {
-            if (H2O_BEHIND(pfs) & (1u << slot)) {
-                h2o_print_comma();
-                h2o_print("%d", slot);
-            }
+        if (H2O_BEHIND(pfs) || which == H2O_EVERY_PFS) {
+            h2o_print_number_as_key(number);
+            h2o_print_slots(H2O_BEHIND(pfs));
         }
-        h2o_print("]");
     }
     h2o_print("}");
+#else
+    (void)which;
 #endif
 }
 
@@ -464,7 +475,7 @@ static inline void h2o_print_world(void) {
         h2o_print("%" PRIu32, (uint32_t)inode->flags);
     }
     h2o_print("}");
-    h2o_print_marks();
+    h2o_print_marks(H2O_EVERY_PFS);
     h2o_print("}");
 }
 

@@ -1,31 +1,34 @@
 /*
- * Test a port's cluster operations of 2015, all or some, without an adapter. C99; needs only libc.
+ * Test a port's cluster operations of 2015, all or some, and its recovery, without an adapter. C99; needs only libc.
  *
  *     #include "sample_hammer2.h"     or your own structures and prototypes, compiled in userland
  *
- *     #define H2O_OPERATIONS (H2O_REF | H2O_DROP | H2O_COPY)     leave this out if you have all 33
+ *     #define H2O_OPERATIONS (H2O_REF | H2O_DROP | H2O_COPY)     leave this out for all 33; 0 is none
  *     #include "hammer2_operations.h"
  *
  *     int main(void) { return h2o_serve("my port", "1.0", "original"); }
  *
  * Link this with your functions, and run `hammer2-cluster conform -- ./port`. Include this header in one file only,
- * because it defines the chain layer. operations_example.c is a complete port of some operations.
+ * because it defines the chain layer. operations_example.c is a complete port of some operations,
+ * and recovery_example.c of the recovery.
  *
  *     sample_hammer2.h   the members, constants and prototypes that are used; all other members are zero
  *     h2o_kernel.h       the kernel's services, for your own header to include
  *     h2o_names.h        the names for H2O_OPERATIONS
  *     h2o_dispatch.h     the call of each operation
  *     h2o_below.h        stand-ins for the layers below, which ask the oracle for their effects
+ *     h2o_recovery.h     the calls of the recovery, and stand-ins for the disks
  *     h2o_world.h        the chains, clusters and inodes of a test case
  *     h2o_wire.h         the messages
  *
  * The repaired operations keep marks in the PFS. With your own structures, define H2O_BEHIND as the
- * sample does. A port without marks needs neither the macro nor the member.
+ * sample does, and for the recovery H2O_TID too. A port without marks needs neither the macros nor the members.
  *
- * A repaired port should define two macros before it includes any of these files. Without them, a pass says less.
+ * A repaired port defines these macros before it includes any of these files.
  *
  *     H2O_RETURNS_ERRORS   lock, resize, modify, modsync, rename and delete return an int, which is checked
  *     H2O_ENDS_READS       after load_async, the harness ends each read with data or an error, and calls iocb->callback
+ *     H2O_RECOVERY         the port has disconnect, flush, resync and mount, as the end of the sample declares them
  *
  * The port may print: its standard output goes to standard error.
  *
@@ -35,6 +38,9 @@
 #define HAMMER2_OPERATIONS_H
 
 #include "h2o_dispatch.h"
+#ifdef H2O_RECOVERY
+#include "h2o_recovery.h"
+#endif
 
 /* ---- One operation */
 
@@ -66,8 +72,6 @@ static inline void h2o_answer_operation(const struct h2o_json *request) {
 /* ---- resolve also gets the calls of the part "resolve", which cover every small cluster */
 
 #if H2O_HAS(H2O_RESOLVE)
-#define H2O_PARTS "\"resolve\",\"operations\""
-
 static struct {
     hammer2_pfs_t pfs;
     hammer2_cluster_t cluster;
@@ -136,8 +140,6 @@ static inline void h2o_answer_decisions(const struct h2o_json *questions) {
     h2o_print("]}");
 }
 #else
-#define H2O_PARTS "\"operations\""
-
 static inline void h2o_answer_decisions(const struct h2o_json *questions) {
     (void)questions;
     h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"resolve is not in H2O_OPERATIONS\"}", h2o_run);
@@ -146,21 +148,33 @@ static inline void h2o_answer_decisions(const struct h2o_json *questions) {
 
 /* ---- The conversation */
 
+static inline void h2o_offer(const char *name, int is_offered) {
+    if (is_offered) {
+        h2o_print_comma();
+        h2o_print_string(name);
+    }
+}
+
 static inline void h2o_introduce(const char *name, const char *version, const char *semantics) {
-    h2o_print("{\"started\":{\"protocol\":1,\"language\":\"C\",\"parts\":[" H2O_PARTS "],\"name\":");
+    h2o_print("{\"started\":{\"protocol\":1,\"language\":\"C\",\"parts\":[");
+    h2o_offer("resolve", H2O_HAS(H2O_RESOLVE));
+    h2o_offer("operations", H2O_HAS(H2O_ALL));
+#ifdef H2O_RECOVERY
+    h2o_offer("recovery", 1);
+#endif
+    h2o_print("],\"name\":");
     h2o_print_string(name);
     h2o_print(",\"version\":");
     h2o_print_string(version);
     h2o_print(",\"semantics\":");
     h2o_print_string(semantics);
-    h2o_print(",\"operations\":[");
-    for (const struct h2o_operation *operation = h2o_operations; operation->name; operation++) {
-        if (H2O_HAS(operation->bit)) {
-            h2o_print_comma();
-            h2o_print_string(operation->name);
-        }
+    if (H2O_HAS(H2O_ALL)) {
+        h2o_print(",\"operations\":[");
+        for (const struct h2o_operation *operation = h2o_operations; operation->name; operation++)
+            h2o_offer(operation->name, H2O_HAS(operation->bit));
+        h2o_print("]");
     }
-    h2o_print("]}}");
+    h2o_print("}}");
 }
 
 static inline void h2o_answer(const struct h2o_json *request) {
@@ -173,6 +187,10 @@ static inline void h2o_answer(const struct h2o_json *request) {
         h2o_answer_operation(h2o_get(request, "operation"));
     else if (h2o_find(request, "resolve"))
         h2o_answer_decisions(h2o_get(request, "resolve"));
+#ifdef H2O_RECOVERY
+    else if (h2o_find(request, "recovery"))
+        h2o_answer_recovery(h2o_get(request, "recovery"));
+#endif
     else
         h2o_print("{\"run\":%" PRIu64 ",\"skipped\":\"this port has only the operations of 2015\"}", h2o_run);
 }

@@ -172,9 +172,11 @@ typedef struct hammer2_pfs {
     uint8_t pfs_nmasters;
     hammer2_inode_t *iroot;
     uint8_t behind; /* only for the repair marked_nodes: bit i is set if the node of slot i is marked */
+    hammer2_tid_t tid; /* only for the recovery: the tid of the last flush */
 } hammer2_pfs_t;
 
 #define H2O_BEHIND(pfs) ((pfs)->behind) /* where the harness finds the marks */
+#define H2O_TID(pfs) ((pfs)->tid)
 
 typedef struct hammer2_dev {
     hammer2_pfs_t *spmp;
@@ -317,5 +319,27 @@ int hammer2_cluster_snapshot(hammer2_trans_t *trans, hammer2_cluster_t *cluster,
 const hammer2_media_data_t *hammer2_cluster_rdata(hammer2_cluster_t *cluster);
 hammer2_media_data_t *hammer2_cluster_wdata(hammer2_cluster_t *cluster);
 void hammer2_cluster_load_async(hammer2_cluster_t *cluster, void (*callback)(hammer2_iocb_t *iocb), void *ptr);
+
+/* ---- The recovery. An int that is returned is an error or 0. */
+
+#ifdef H2O_RECOVERY
+#define HAMMER2_EPOCH (UINT64_C(1) << 32) /* the upper half of a tid counts mounts */
+
+/* The harness defines these, which are Disks in the plain port. During each, it may report a disconnect. */
+int hammer2_disk_sync(hammer2_pfs_t *pfs, int slot, hammer2_tid_t tid);
+int hammer2_disk_copy(hammer2_pfs_t *pfs, int source, int slot);
+int hammer2_disk_remount(hammer2_pfs_t *pfs, int slot);
+void hammer2_disk_retire(hammer2_pfs_t *pfs, int slot);
+hammer2_tid_t hammer2_disk_root_tid(hammer2_pfs_t *pfs, int slot);
+hammer2_tid_t hammer2_disk_volume_tid(hammer2_pfs_t *pfs, int slot);
+int hammer2_disk_promise(hammer2_pfs_t *pfs, int slot, hammer2_tid_t tid);
+int hammer2_disk_restamp(hammer2_pfs_t *pfs, int slot, hammer2_tid_t tid);
+
+/* The port defines these, which are failures.py. */
+void hammer2_recovery_disconnect(hammer2_pfs_t *pfs, int slot);
+int hammer2_recovery_flush(hammer2_pfs_t *pfs, int is_soft);
+int hammer2_recovery_resync(hammer2_pfs_t *pfs, int slot);
+int hammer2_recovery_mount(hammer2_pfs_t *pfs, int is_soft);
+#endif
 
 #endif

@@ -23,12 +23,13 @@ FILES: Final = {
     "c-vote-example": "vote_example.c",
     "perl": "Hammer2Conform.pm",
     "python": "hammer2_conform.py",
+    "rust": "hammer2_conform.rs",
 }
 COMPANIONS: Final = {
     "c-example": ("hammer2_conform.h",),
     "c-operations": (
-        *("h2o_kernel.h", "h2o_names.h", "h2o_dispatch.h", "h2o_below.h", "h2o_world.h", "h2o_wire.h"),
-        *("sample_hammer2.h", "operations_example.c"),
+        *("h2o_kernel.h", "h2o_names.h", "h2o_dispatch.h", "h2o_below.h", "h2o_recovery.h", "h2o_world.h", "h2o_wire.h"),
+        *("sample_hammer2.h", "operations_example.c", "recovery_example.c"),
     ),
     "c-port": ("hammer2_vote.h",),
     "c-port-example": (
@@ -39,6 +40,7 @@ COMPANIONS: Final = {
         "hammer2_port.h",
         "hammer2_vote.h",
     ),
+    "rust": ("port.rs", "Cargo.toml", "rustfmt.toml"),
 }
 """The files that are written with the main one."""
 DIRECTORY: Final = Path(__file__).parents[2] / "harnesses"
@@ -62,9 +64,9 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
     For upstream's code of July 2020, c-port drives a port's own check, feed and collect, and c-port-example is a port
     that uses it. c-vote and c-vote-example are for a port with other structures, which supplies callbacks. All four
     need only libc.
-    For the 2015 code, c-operations drives a port's own operations, all or some, and comes with sample types and an
-    example. c is for resolve alone, c-example is the tutorial's port of it, and c-cluster adds whole clusters. perl and
-    python support resolve and clusters.
+    For the 2015 code and its repairs, rust and c-operations drive a port's own operations, all or some, and its
+    recovery. Both come with types and examples. c is for resolve alone, c-example is the tutorial's port of it, and
+    c-cluster adds whole clusters. perl and python support resolve and clusters.
     plain is an editable copy of the plain port, with its glue and its callers. DIRECTORY is created if it is missing.
     """
     if source and language != "c-operations":
@@ -84,6 +86,11 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
     if source:
         build = shlex.join(["cc", "-o", "port", str(directory / SOURCE_MAIN)])
         click.echo(f"Test {source} with: {build} && {pasted('conform', '--', './port')}")
+    if language == "rust":
+        project = directory.absolute() if str(directory).startswith("-") else directory
+        build = shlex.join(["cargo", "build", "--release", "--manifest-path", str(project / "Cargo.toml")])
+        test = pasted("conform", "--properties-only", "--", str(project / "target" / "release" / "port"))
+        click.echo(f"Test port.rs with: {build} && {test}")
     return ExitStatus.AGREE
 
 
