@@ -573,69 +573,70 @@ struct Oracle<P> {
 }
 
 impl<P: Port + 'static> Oracle<P> {
-    /// Call an operation, and return its result if the original has one.
+    /// Call an operation, and return its result if the original has one. A repair's error is sent as a notice.
     fn perform(self: &Rc<Self>, name: &str, arguments: &Json) -> Option<Json> {
-        let (below, World { chains, clusters, inodes, .. }) = (&**self, &self.world);
+        let (below, World { clusters, inodes, .. }) = (&**self, &self.world);
+        let (cluster, cparent) = (|| clusters.at(&arguments["cluster"]), || clusters.at(&arguments["cparent"]));
+        let (number, flags) = (|name| arguments[name].number(), || arguments["flags"].number() as u32);
+        let (ip, cparent_or_none) = (inodes.get(&arguments["ip"]), clusters.get(&arguments["cparent"]));
+        let returned = |error: i32| drop(self.call("returned", object! {"error": error}));
+        match name {
+            "resolve" => P::resolve(&cluster()),
+            "ref" => P::r#ref(below, &cluster()),
+            "drop" => P::drop(below, &cluster()),
+            "wait" => P::wait(below, &cluster()),
+            "unlock" => P::unlock(below, &cluster()),
+            "lookup_done" => P::lookup_done(below, cparent_or_none.as_deref()),
+            "set_chainflags" => P::set_chainflags(&cluster(), flags()),
+            "clr_chainflags" => P::clr_chainflags(&cluster(), flags()),
+            "setflush" => P::setflush(below, &cluster()),
+            "setmethod_check" => P::setmethod_check(&cluster(), number("check_algo") as u8),
+            "lock" => returned(P::lock(below, &cluster(), number("how") as u32)),
+            "modify" => returned(P::modify(below, &cluster(), flags())),
+            "modsync" => returned(P::modsync(below, &cluster())),
+            "resize" => {
+                returned(P::resize(below, ip.as_deref(), &cparent(), &cluster(), number("nradix") as i32, flags()))
+            }
+            "rename" => returned(P::rename(below, &cparent(), &cluster(), flags(), read_blockref(&arguments["bref"]))),
+            "delete" => returned(P::delete(below, cparent_or_none.as_deref(), &cluster(), flags())),
+            _ => return Some(self.result_of(name, arguments)),
+        }
+        None
+    }
+
+    fn result_of(self: &Rc<Self>, name: &str, arguments: &Json) -> Json {
+        let (below, world @ World { chains, clusters, inodes, .. }) = (&**self, &self.world);
         let (cluster, cparent) = (|| clusters.at(&arguments["cluster"]), || clusters.at(&arguments["cparent"]));
         let (number, flags) = (|name| arguments[name].number(), || arguments["flags"].number() as u32);
         let key = |name| number(name) as u64;
         let cluster_or_null = |cluster: Option<Rc<Cluster>>| clusters.number(cluster.as_deref());
         let found = |(cluster, key_next)| object! {"cluster": cluster_or_null(cluster), "key_next": key_next};
-        let no_result = |()| None;
-        let returned = |error: i32| no_result(drop(self.call("returned", object! {"error": error})));
         match name {
-            "resolve" => no_result(P::resolve(&cluster())),
-            "from_chain" => Some(clusters.number(&*P::from_chain(below, &chains.at(&arguments["chain"])))),
-            "copy" => Some(clusters.number(&*P::copy(below, &cluster()))),
-            "ref" => no_result(P::r#ref(below, &cluster())),
-            "drop" => no_result(P::drop(below, &cluster())),
-            "wait" => no_result(P::wait(below, &cluster())),
-            "lock" => returned(P::lock(below, &cluster(), number("how") as u32)),
-            "unlock" => no_result(P::unlock(below, &cluster())),
-            "modify" => returned(P::modify(below, &cluster(), flags())),
-            "modify_ip" => {
-                Some(self.world.owner(P::modify_ip(below, &inodes.at(&arguments["ip"]), &cluster(), flags())))
-            }
-            "modsync" => returned(P::modsync(below, &cluster())),
-            "resize" => {
-                let ip = inodes.get(&arguments["ip"]);
-                returned(P::resize(below, ip.as_deref(), &cparent(), &cluster(), number("nradix") as i32, flags()))
-            }
-            "lookup_init" => Some(cluster_or_null(P::lookup_init(below, &cparent(), flags()))),
-            "lookup_done" => no_result(P::lookup_done(below, clusters.get(&arguments["cparent"]).as_deref())),
-            "lookup" => {
-                Some(found(P::lookup(below, &cparent(), key("key_next"), key("key_beg"), key("key_end"), flags())))
-            }
+            "from_chain" => clusters.number(&*P::from_chain(below, &chains.at(&arguments["chain"]))),
+            "copy" => clusters.number(&*P::copy(below, &cluster())),
+            "modify_ip" => world.owner(P::modify_ip(below, &inodes.at(&arguments["ip"]), &cluster(), flags())),
+            "lookup_init" => cluster_or_null(P::lookup_init(below, &cparent(), flags())),
+            "lookup" => found(P::lookup(below, &cparent(), key("key_next"), key("key_beg"), key("key_end"), flags())),
             "next" => {
-                let [key_next, key_beg, key_end] = ["key_next", "key_beg", "key_end"].map(key);
-                Some(found(P::next(below, &cparent(), &cluster(), key_next, key_beg, key_end, flags())))
+                found(P::next(below, &cparent(), &cluster(), key("key_next"), key("key_beg"), key("key_end"), flags()))
             }
-            "parent" => Some(clusters.number(&*P::parent(below, &cluster()))),
+            "parent" => clusters.number(&*P::parent(below, &cluster())),
             "create" => {
                 let (keybits, r#type, bytes) = (number("keybits") as u8, number("type") as u8, number("bytes") as u32);
                 let element = Element { key: key("key"), keybits, r#type, bytes };
-                let (error, created) =
-                    P::create(below, &cparent(), clusters.get(&arguments["cluster"]), element, flags());
-                Some(object! {"error": error, "cluster": cluster_or_null(created)})
+                let supplied = clusters.get(&arguments["cluster"]);
+                let (error, created) = P::create(below, &cparent(), supplied, element, flags());
+                object! {"error": error, "cluster": cluster_or_null(created)}
             }
-            "rename" => {
-                let bref = arguments.find("bref").filter(|bref| **bref != Json::Null).map(read_blockref);
-                returned(P::rename(below, &cparent(), &cluster(), flags(), bref))
-            }
-            "delete" => returned(P::delete(below, clusters.get(&arguments["cparent"]).as_deref(), &cluster(), flags())),
-            "snapshot" => Some(P::snapshot(below, &cluster(), arguments["name"].text()).into()),
-            "load_async" => Some(self.load(&cluster())),
-            "type" => Some(P::r#type(&cluster()).into()),
-            "modified" => Some(u8::from(P::modified(&cluster())).into()),
-            "bref" => Some(P::bref(&cluster()).into()),
-            "rdata" => Some(self.world.owner(P::rdata(&cluster()))),
-            "wdata" => Some(self.world.owner(P::wdata(&cluster()))),
-            "need_resize" => Some(u8::from(P::need_resize(&cluster(), number("bytes") as u32)).into()),
-            "isunlinked" => Some(if P::isunlinked(&cluster()) { ChainFlag::UNLINKED } else { 0 }.into()),
-            "set_chainflags" => no_result(P::set_chainflags(&cluster(), flags())),
-            "clr_chainflags" => no_result(P::clr_chainflags(&cluster(), flags())),
-            "setflush" => no_result(P::setflush(below, &cluster())),
-            "setmethod_check" => no_result(P::setmethod_check(&cluster(), number("check_algo") as u8)),
+            "snapshot" => P::snapshot(below, &cluster(), arguments["name"].text()).into(),
+            "load_async" => self.load(&cluster()),
+            "type" => P::r#type(&cluster()).into(),
+            "modified" => u8::from(P::modified(&cluster())).into(),
+            "bref" => P::bref(&cluster()).into(),
+            "rdata" => world.owner(P::rdata(&cluster())),
+            "wdata" => world.owner(P::wdata(&cluster())),
+            "need_resize" => u8::from(P::need_resize(&cluster(), number("bytes") as u32)).into(),
+            "isunlinked" => if P::isunlinked(&cluster()) { ChainFlag::UNLINKED } else { 0 }.into(),
             _ => unexpected_input(),
         }
     }
@@ -647,19 +648,18 @@ impl<P: Port + 'static> Oracle<P> {
         let (oracle, is_late) = (Rc::downgrade(self), has_returned.clone());
         let callback: Callback = Rc::new(move |_, iocb| {
             let oracle = oracle.upgrade().expect("the callback belongs to an earlier test case");
-            let source = oracle.world.source_of(iocb);
-            match is_late.get() {
-                true => oracle
-                    .call("delivered", source.with(object! {"error": iocb.error.get(), "ptr_ok": iocb.ptr == PTR})),
-                false => oracle
-                    .call("callback", source.with(object! {"cluster": oracle.world.clusters.number(&*iocb.cluster)})),
+            let (function, fields) = match is_late.get() {
+                true => ("delivered", object! {"error": iocb.error.get(), "ptr_ok": iocb.ptr == PTR}),
+                false => ("callback", object! {"cluster": oracle.world.clusters.number(&*iocb.cluster)}),
             };
+            oracle.call(function, oracle.world.source_of(iocb).with(fields));
         });
         let iocb = P::load_async(&**self, cluster, callback.clone(), PTR);
         has_returned.set(true);
         let result = self.world.source_of(&iocb).with(object! {
             "cluster": self.world.clusters.number(&*iocb.cluster), "flags": 0, "error": iocb.error.get(),
-            "dio_null": iocb.dio.is(None), "ptr_ok": iocb.ptr == PTR, "callback_ok": Rc::ptr_eq(&iocb.callback, &callback)
+            "dio_null": iocb.dio.is(None), "ptr_ok": iocb.ptr == PTR,
+            "callback_ok": Rc::ptr_eq(&iocb.callback, &callback)
         });
         for (iocb, bytes) in std::iter::from_fn(|| self.reads.borrow_mut().pop_front()) {
             match self.call("io_done", object! {})["error"].number() {
@@ -1000,8 +1000,9 @@ fn read_pfs(record: &Json) -> Pfs {
     }
 }
 
-fn read_blockref(record: &Json) -> Blockref {
-    record.fields().iter().fold(Blockref::default(), |bref, (name, value)| with_field(bref, name, value))
+fn read_blockref(record: &Json) -> Option<Blockref> {
+    let Json::Object(fields) = record else { return None };
+    Some(fields.iter().fold(Blockref::default(), |bref, (name, value)| with_field(bref, name, value)))
 }
 
 fn with_field(mut bref: Blockref, name: &str, value: &Json) -> Blockref {
@@ -1065,7 +1066,8 @@ macro_rules! json_from {
 
 json_from! {
     bool => Json::Bool;
-    u8, u32, u64, usize, i32, i128 => |number| Json::Number(number as i128);
+    i128 => Json::Number;
+    u8, u32, u64, usize, i32 => |number| Json::Number(number as i128);
     &str => |text| Json::Text(text.to_string());
     Slots => |slots| slots.iter().collect();
     Blockref => |bref| object! {

@@ -1,4 +1,4 @@
-//! An example port: five operations of locking.py and lookups.py, and the recovery of failures.py. Add your own here.
+//! An example port: three operations of locking.py, and the recovery of failures.py. Add your own here.
 //!
 //! SPDX-License-Identifier: BSD-3-Clause
 
@@ -13,7 +13,7 @@ fn main() {
 struct Example;
 
 impl Port for Example {
-    const OPERATIONS: &'static [&'static str] = &["copy", "ref", "drop", "unlock", "lookup_done"];
+    const OPERATIONS: &'static [&'static str] = &["copy", "ref", "drop"];
     const HAS_RECOVERY: bool = true;
 
     /// Return an unlocked cluster of the same members.
@@ -42,22 +42,6 @@ impl Port for Example {
             below.chain_drop(&chain);
         }
         release(below, cluster);
-    }
-
-    /// Release the lock and one reference.
-    fn unlock(below: &dyn Below, cluster: &Cluster) {
-        for (_, chain) in cluster.members() {
-            below.chain_unlock(&chain);
-        }
-        cluster.focus.set(None);
-        cluster.flags.set(cluster.flags.get() & !(ClusterFlag::LOCKED | CLUSTER_ZFLAGS));
-        release(below, cluster);
-    }
-
-    fn lookup_done(below: &dyn Below, cparent: Option<&Cluster>) {
-        if let Some(cparent) = cparent {
-            Self::unlock(below, cparent);
-        }
     }
 
     /// A node that has gone may have lost what it had not flushed.

@@ -1,7 +1,7 @@
 /*
  * An example port of the recovery alone, translated from failures.py of the plain port:
  *
- *     cc -o port recovery_example.c && hammer2-cluster conform --properties-only -- ./port
+ *     cc -o port recovery_example.c && hammer2-cluster conform -- ./port
  *
  * SPDX-License-Identifier: BSD-3-Clause
  */
