@@ -434,9 +434,9 @@ pub fn serve<P: Port + 'static>(name: &str, version: &str) {
             continue;
         }
         let run = request["run"].number();
-        send(match std::panic::catch_unwind(|| answer::<P>(run, &request)) {
+        send(match caught(1000, || answer::<P>(run, &request)) {
             Ok(result) => object! {"run": run, "result": result},
-            Err(_) => object! {"run": run, "error": LAST_PANIC.take().chars().take(1000).collect::<String>().as_str()},
+            Err(panic) => object! {"run": run, "error": panic.as_str()},
         });
     }
 }
@@ -444,6 +444,12 @@ pub fn serve<P: Port + 'static>(name: &str, version: &str) {
 // ---- The conversation
 
 thread_local!(static LAST_PANIC: RefCell<String> = RefCell::default());
+
+/// Return the result, or the place and the message of a panic, cut to the length that the protocol allows.
+fn caught<T>(length: usize, function: impl FnOnce() -> T) -> Result<T, String> {
+    let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(function));
+    result.map_err(|_| LAST_PANIC.take().chars().take(length).collect())
+}
 
 fn introduction<P: Port>(name: &str, version: &str) -> Json {
     let has_operations = !P::OPERATIONS.is_empty();
@@ -494,8 +500,8 @@ fn decide<P: Port>(question: &Json) -> Json {
     cluster.flags.set(question["f"].number() as u32);
     cluster.focus.set(question["p"].index());
     cluster.error.set(99); // resolve must overwrite it
-    P::resolve(&cluster);
-    object! {"o": "ok", "F": cluster.focus.get(), "e": cluster.error.get(), "g": cluster.flags.get()}
+    let panic = caught(100, || P::resolve(&cluster)).err(); // an error would fail all cases of this request
+    object! {"o": panic.as_deref().unwrap_or("ok"), "F": cluster.focus.get(), "e": cluster.error.get(), "g": cluster.flags.get()}
 }
 
 /// Send a call with the present marks, and return its effects.

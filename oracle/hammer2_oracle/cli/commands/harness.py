@@ -28,16 +28,8 @@ FILES: Final = {
 COMPANIONS: Final = {
     "c-example": ("hammer2_conform.h",),
     "c-operations": (
-        *(
-            "h2o_kernel.h",
-            "h2o_names.h",
-            "h2o_dispatch.h",
-            "h2o_below.h",
-            "h2o_recovery.h",
-            "h2o_world.h",
-            "h2o_wire.h",
-        ),
-        *("sample_hammer2.h", "operations_example.c", "recovery_example.c"),
+        *("h2o_kernel.h", "h2o_names.h", "h2o_dispatch.h", "h2o_below.h", "h2o_world.h", "h2o_wire.h"),
+        *("h2o_recovery.h", "sample_hammer2.h", "operations_example.c", "recovery_example.c"),
     ),
     "c-port": ("hammer2_vote.h",),
     "c-port-example": (
