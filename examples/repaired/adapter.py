@@ -1,10 +1,12 @@
-"""The plain port as a whole cluster, for the scenarios of ``conform`` and for ``check_implementation``.
+r"""The plain port as a whole cluster, for the scenarios of ``conform`` and for ``check_implementation``.
 
-    hammer2-cluster conform --profile strict -- python adapter.py
+    hammer2-cluster conform --profile strict \
+        --accept one-client --accept no-concurrency --accept no-partition -- python adapter.py
     pytest adapter.py
 
 All decisions are the port's. This file adds only what a filesystem would: it flushes each write, and it mounts or
-resyncs when it is asked to resync. All names share one block of 1,024 bytes.
+resyncs when it is asked to resync. All names share one block of 1,024 bytes. The port has one client and sends no
+messages, so both checks must accept that they try no second client and no fault of a network.
 """
 
 import json
@@ -21,6 +23,9 @@ from hammer2_spec.vocabulary import INODE_BYTES, ChainFlag, PfsType
 
 sys.path.append(str(Path(hammer2_oracle.__file__).with_name("harnesses")))
 from hammer2_conform import Refused, Unknown, serve
+
+GAPS = ("no-partition", "no-message-fault", "no-crash-in-call")
+"""What ``check_implementation`` cannot try without ``use_faults``."""
 
 
 def block_of(data: bytes) -> bytes:
@@ -159,7 +164,7 @@ class Design:
     """The methods of ``check_implementation``. Its clients are threads of the port's one client.
 
     ``modify`` is the port's write, and ``unlock`` is its flush. If ``unlock`` did both, no node could fail between
-    them, no flush would reach only a minority, and a mount that uses a tid again would pass.
+    them, no flush would reach only a minority, and the search would have the gap ``no-unknown-outcome``.
     """
 
     refusals = (Refused,)
@@ -215,7 +220,7 @@ def test_the_port_keeps_the_invariants() -> None:
     """Lock, modify, unlock, fail, reconnect, resync and restart in random order."""
     from hammer2_proofs.original.interleavings import check_implementation  # noqa: PLC0415 - it needs the full install
 
-    check_implementation(Design, seed=1)
+    check_implementation(Design, seed=1, accept=GAPS)
 
 
 if __name__ == "__main__":

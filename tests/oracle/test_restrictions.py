@@ -16,7 +16,7 @@ from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.output.report import Report
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.history import History
-from hammer2_oracle.terminal.restrictions import Gap, left_out, restricted
+from hammer2_oracle.terminal.restrictions import Gap, accept_words, left_out, restricted
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec import SEED
 from tests.support.optional_packages import needs_packages
@@ -78,21 +78,15 @@ def test_many_calls_of_resolve_do_not_hide_a_skipped_part():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("examples", ["0", "20"])
-def test_an_adapter_without_delayed_faults_is_undecided(examples):
-    adapter = port("dictionary_cluster.py", "skips-delayed-faults")
-    assert_needs_accept("skipped", "conform", "--examples", examples, *adapter)
-    result = run("conform", "--examples", examples, "--junit", "report.xml", *adapter)
+@pytest.mark.parametrize("gap", ["no-delayed-fault", "skipped"])
+def test_an_adapter_without_delayed_faults_is_undecided_although_it_declares_capabilities(gap):
+    gaps = {"no-concurrency", "no-partition", "no-unknown-outcome", "no-delayed-fault", "no-replace", "skipped"}
+    words = ["--examples", "0", *accept_words(sorted(gaps - {gap}))]
+    adapter = port("dictionary_cluster.py", "skips-delayed-faults", "clients", "replace")
+    assert_needs_accept(gap, "conform", *words, *adapter)
+    result = run("conform", *words, "--junit", "report.xml", *adapter)
     assert "safety undecided" in result.stdout
     assert "undecided" in [result.type for result in junit_results()]
-
-
-@pytest.mark.slow
-def test_an_adapter_that_declares_capabilities_has_chosen_its_restriction():
-    result = run("conform", "--examples", "20", *port("dictionary_cluster.py", "skips-delayed-faults", "clients"))
-    assert result.exit_code == ExitStatus.AGREE
-    assert "scenarios were skipped" in last_line(result)
-    assert ": fail at flush, fail at resync, crash at flush, crash at resync;" in last_line(result)
 
 
 @pytest.mark.slow

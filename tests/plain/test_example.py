@@ -3,13 +3,18 @@
 import json
 import subprocess
 import sys
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
 
-from examples.repaired.adapter import Design
+from examples.repaired.adapter import GAPS, Design
 from hammer2_oracle.cli import main
+from hammer2_oracle.conform.cluster.generation import search
+from hammer2_oracle.conform.cluster.rules import SURVIVES
+from hammer2_oracle.conform.cluster.scenario_checker import Guarantees
+from hammer2_oracle.conform.port.examination import Examination
 from hammer2_plain import loading, structures
 from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injected
 from hammer2_proofs.original.interleavings import check_implementation
@@ -22,6 +27,9 @@ FEW_CASES = ("--slots=1", "--examples=5")
 ALL_MASTERS = Edit("hammer2_plain.failures:mount", "not is_soft", "False")
 NAIVE_MAJORITY = Edit(ALL_MASTERS.place, "count_masters(pfs, is_soft)", "count_masters(pfs, is_soft) // 2 + 1")
 """Together with the first edit, a mount takes the newest of any majority, and writes nothing."""
+NO_RESTAMP = Edit("hammer2_plain.failures:recover", "disks.restamp(slot, first)", "0")
+NO_PROMISE = Edit(NO_RESTAMP.place, "disks.promise(slot, first)", "0")
+ONE_CLIENT = ("--accept=one-client", "--accept=no-concurrency", "--accept=no-partition")
 
 
 def copy_with(folder, *edits):
@@ -81,18 +89,38 @@ def test_a_load_tries_each_master_until_a_read_succeeds(failing):
 
 @pytest.mark.slow
 def test_the_cluster_passes_the_strict_profile_on_the_small_install(conform):
-    assert conform(EXAMPLE / "adapter.py", "--profile=strict")[0] == 0
+    assert conform(EXAMPLE / "adapter.py", "--profile=strict", *ONE_CLIENT)[0] == 0
 
 
 @pytest.mark.slow
-def test_a_mount_that_needs_all_masters_is_not_available(conform, tmp_path):
-    status, report = conform(copy_with(tmp_path / "wrong", ALL_MASTERS) / "adapter.py", "--profile=strict")
+@pytest.mark.parametrize("profile", ["--profile=strict", "--recovery-window=0.01"])
+def test_a_mount_that_needs_all_masters_is_not_available_and_its_safety_is_still_tested(conform, tmp_path, profile):
+    adapter = copy_with(tmp_path / "wrong", ALL_MASTERS) / "adapter.py"
+    status, report = conform(adapter, profile, "--examples=10", *ONE_CLIENT)
     assert (status, report["cluster"]["safety"], report["cluster"]["availability"]) == (1, "passed", "failed")
+    assert report["campaigns"]["scenarios: 10 random"] == {"agrees": 10}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "edits", [[ALL_MASTERS, NAIVE_MAJORITY], [NO_RESTAMP], [NO_PROMISE]], ids=["naive", "no restamp", "no promise"]
+)
+def test_the_scripted_scenarios_find_a_simpler_mount(conform, tmp_path, edits):
+    status, report = conform(copy_with(tmp_path / "wrong", *edits) / "adapter.py", "--examples=0", *ONE_CLIENT)
+    assert (status, report["cluster"]["safety"], report["cluster"]["availability"]) == (1, "failed", "undecided")
+
+
+@pytest.mark.long
+def test_the_random_scenarios_find_the_naive_mount(tmp_path):
+    adapter = copy_with(tmp_path / "wrong", ALL_MASTERS, NAIVE_MAJORITY) / "adapter.py"
+    with closing(Examination([sys.executable, str(adapter)], 30)) as examination:
+        found = search(examination, 200, 1, lambda _: None, Guarantees(strict=False))
+    assert found.breach.rules[0] is SURVIVES
 
 
 @pytest.mark.slow
 def test_the_design_passes_a_few_runs():
-    assert check_implementation(Design, runs=3, seed=1).runs == 9
+    assert check_implementation(Design, runs=2, seed=1, accept=GAPS).runs == 8
 
 
 @pytest.mark.slow

@@ -4,7 +4,8 @@
 
 election: the first put after a fault times out. late: it then takes effect after the next acknowledged change.
 reordered: two puts time out, and take effect in the opposite order. These three are linearizable.
-The other behaviours are correct, skips-faults, skips-delayed-faults, stays-down, hangs and raises.
+The other behaviours are correct, skips-faults, skips-delayed-faults, skips-crashes, skips-client-1, refuses-reads,
+stays-down, hangs and raises. It skips every replace, partition and pause.
 """
 
 import sys
@@ -46,14 +47,23 @@ class Cluster:
     def remove(self, name, client=0):
         self.put(name, None, client)
 
-    def get(self, name, client=0):  # noqa: ARG002 - passed by keyword
+    def get(self, name, client=0):
         self._require_majority()
+        if BEHAVIOUR == "refuses-reads":
+            raise conform.Refused
+        if client == 1 and BEHAVIOUR == "skips-client-1":
+            raise NotImplementedError("there is one client")
         content = self.files.get(name)
         if self.delayed:
             self.files.update([self.delayed.pop()])
         return content
 
     def crash(self, node, at="now"):
+        if BEHAVIOUR == "skips-crashes":
+            raise NotImplementedError("a dictionary has no disks")
+        self.fail(node, at)
+
+    def fail(self, node, at="now"):
         if BEHAVIOUR == "skips-delayed-faults" and at != "now":
             raise NotImplementedError("no delayed faults")
         if BEHAVIOUR == "skips-faults":
@@ -61,7 +71,10 @@ class Cluster:
         self.down.add(node)
         self.timeouts = {"election": 1, "late": 1, "reordered": 2}.get(BEHAVIOUR, 0)
 
-    fail = crash
+    def replace(self, *_, **__):
+        raise NotImplementedError("a dictionary has no network and no disks")
+
+    partition = pause = replace
 
     def reconnect(self, node):
         if BEHAVIOUR != "stays-down":

@@ -20,6 +20,14 @@ F = TypeVar("F", bound=Callable[..., Any])
 class Gap(StrEnum):
     """A kind of restriction that leaves a run undecided. The values are those of ``--accept``."""
 
+    ONE_CLIENT = "one-client"
+    NO_CONCURRENCY = "no-concurrency"
+    NO_PARTITION = "no-partition"
+    NO_CRASH = "no-crash"
+    NO_DELAYED_FAULT = "no-delayed-fault"
+    NO_UNKNOWN_OUTCOME = "no-unknown-outcome"
+    NO_REPLACE = "no-replace"
+    NO_PAUSE = "no-pause"
     SKIPPED = "skipped"
     UNANSWERED = "unanswered"
     STALE_BASELINE = "stale-baseline"

@@ -45,6 +45,10 @@ class ConcurrentResult:
     faults_applied: int = 0
     skipped: list[str] = field(default_factory=list)
     """The reason for each step that the cluster skipped."""
+    drawn_faults: set[type[NemesisStep]] = field(default_factory=set)
+    """The kinds of step with which the rounds began."""
+    applied_faults: set[type[NemesisStep]] = field(default_factory=set)
+    """Those of them whose round was completed at least once."""
     outages: list[str] = field(default_factory=list)
     """The phases in which the cluster did not recover within the window."""
     slowest_recovery: float = 0.0
@@ -59,12 +63,19 @@ class ConcurrentResult:
         return sum(operation.mutates and operation.certain for operation in self.history.operations)
 
     @property
+    def unknown_changes(self) -> int:
+        """The number of changes with an unknown outcome."""
+        return sum(operation.mutates and operation.outcome == "info" for operation in self.history.operations)
+
+    @property
     def inconclusive(self) -> str:
         """The reason why the absence of violations proves nothing, or the empty string."""
         if reason := self.error or self.incomplete or self.verdict.limit:
             return reason
         if not self.acknowledged:
             return "no change was acknowledged, so safety was not tested"
+        if not any(operation.observes for operation in self.history.operations):
+            return "no read was answered, so safety was not tested"
         return "" if self.faults_applied else "every fault was skipped; implement crash, partition or pause"
 
     @property
@@ -131,6 +142,8 @@ class _Driver:
 
     def run_round(self, phases: list[Phase]) -> None:
         """Inject a fault and repair it. Leave the round out if the cluster skips its first step."""
+        fault = type(phases[0].steps[0])
+        self._result.drawn_faults.add(fault)
         for phase in phases:
             self._frozen = None if phase.available else self._last_written
             for step in phase.steps:
@@ -142,6 +155,7 @@ class _Driver:
             self._history.fault(phase.name)
             self.hold(phase)
         self._result.faults_applied += 1
+        self._result.applied_faults.add(fault)
 
     def require(self, reply: object) -> None:
         """Raise _Aborted unless a step was performed."""

@@ -1,18 +1,19 @@
 """Scripted and random scenarios for a whole cluster.
 
 ``conform`` sends these to a replicated store, one step at a time. A scenario is a list of puts, gets, faults and
-recoveries. It has no expected answers, because ``ScenarioChecker`` derives those. Hypothesis draws ``Episode`` records,
-which ``fitted`` turns into steps that suit the state of the nodes, so a scenario stays valid while it is shrunk.
+recoveries. It has no expected answers, because ``ScenarioChecker`` derives those. Hypothesis draws ``Episode`` and
+``TotalOutage`` records, which ``fitted`` turns into steps that suit the state of the nodes, so a scenario stays valid
+while it is shrunk.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final, Literal, NamedTuple, TypeAlias
 
 import msgspec
 
 from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees, Presence, ScenarioChecker
-from hammer2_oracle.conform.cluster.scenarios import Program, ScenarioJudgement, judge_program, smallest
+from hammer2_oracle.conform.cluster.scenarios import Program, ScenarioJudgement, judge_program, outage_in, smallest
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.port.examination import Examination, GivenUp
 from hammer2_oracle.conform.port.messages import (
@@ -100,6 +101,25 @@ SMOKE: Final[dict[str, Program]] = {
         "put a 1, crash 1 at flush, put a 2, get a, crash 0, crash 2, reconnect 1, reconnect 0, resync, get a, "
         "reconnect 2, resync, status, get a"
     ),
+    # Which of two nodes at one tid is read depends on their order, so each end of the cluster has the lone change once.
+    "a restart without the first node does not reuse the tid of its change": story(
+        "crash 1 at flush, crash 2 at flush, put a 1, crash 0, reconnect 1, reconnect 2, resync, put b 2, "
+        "crash 1, crash 2, reconnect 0, reconnect 1, resync, get b, get a"
+    ),
+    "a restart without the last node does not reuse the tid of its change": story(
+        "crash 0 at flush, crash 1 at flush, put a 1, crash 2, reconnect 0, reconnect 1, resync, put b 2, "
+        "crash 0, crash 1, reconnect 2, reconnect 1, resync, get b, get a"
+    ),
+    "what was read after a restart outranks a lone change on an absent node": story(
+        "crash 1 at flush, crash 2 at flush, put a 1, crash 0, reconnect 1, reconnect 2, resync, "
+        "crash 2 at flush, put b 2, crash 1, reconnect 0, reconnect 2, resync, get a, "
+        "crash 0, crash 2, reconnect 1, reconnect 2, resync, get a"
+    ),
+    "a restart does not reuse the tid of an interrupted one": story(
+        "crash 2, crash 1 at flush, put a 1, crash 0, reconnect 0, reconnect 2, crash 2 at resync, resync, "
+        "crash 0, reconnect 1, reconnect 2, resync, crash 1, crash 2, reconnect 0, reconnect 1, resync, get a, "
+        "crash 0, crash 1, reconnect 1, reconnect 2, resync, get a"
+    ),
     "a resynchronization is interrupted, and begun again": story(
         "put a 1, fail 2, put a 2, put b 3, reconnect 2, crash 2 at resync, resync, get a, reconnect 2, fail 0, get a, "
         "get b, reconnect 0, resync, status, fail 1, get a, get b"
@@ -184,7 +204,41 @@ class Episode(NamedTuple):
     """The position, from 1, of the node to replace among those that can be lost. 0 replaces none."""
 
 
-def fitted(nodes: Nodes, episodes: Sequence[Episode]) -> Program:
+class TotalOutage(NamedTuple):
+    """Random choices for a change, a crash of all nodes, and the recovery of a bare majority from its disks.
+
+    Only this makes a cluster forget which nodes are behind, so that it must rely on their tids.
+    """
+
+    first: int
+    """The master from which the minority is counted."""
+    reaches_only_the_minority: bool
+    name: int
+    crashes_in_recovery: bool
+    """Whether the masters that were down before crash again at their resync."""
+
+
+def _outage_steps(outage: TotalOutage, ghost: ScenarioChecker, masters: int, number: int) -> Iterator[Step]:
+    """Yield the steps. The caller applies each to ``ghost`` before it asks for the next."""
+    majority = masters // 2 + 1
+    up = [
+        n % masters for n in range(outage.first, outage.first + masters) if ghost.presence[n % masters] is Presence.UP
+    ]
+    minority, others = up[: masters - majority], up[masters - majority :]
+    if outage.reaches_only_the_minority:
+        yield from (Crash(n, "flush") for n in others)
+    yield put(NAMES[outage.name], number)
+    yield from (Crash(n) for n, presence in enumerate(ghost.presence) if presence is Presence.UP)
+    absent = [n for n in range(masters) if n not in up]
+    for n in [*absent, *others, *minority][:majority]:  # those that know least
+        yield Reconnect(n)
+        if outage.crashes_in_recovery and n in absent:
+            yield Crash(n, "resync")
+    yield Resync()
+    yield from map(Get, NAMES)
+
+
+def fitted(nodes: Nodes, episodes: Sequence[Episode | TotalOutage]) -> Program:
     """Turn episodes into a program."""
     scenario = ScenarioQuestion(nodes, nodes.count("master"))
     ghost = ScenarioChecker(scenario)
@@ -197,6 +251,10 @@ def fitted(nodes: Nodes, episodes: Sequence[Episode]) -> Program:
         steps.append(step)
 
     for episode in episodes:
+        if isinstance(episode, TotalOutage):
+            for step in _outage_steps(episode, ghost, scenario.masters, len(steps)):
+                take(step)
+            continue
         there = [n for n, presence in enumerate(ghost.presence) if presence is Presence.UP]
         for n in _chosen(there, episode.leaving):
             take((Crash if episode.crashing else Fail)(n, LATER[episode.at]))
@@ -237,7 +295,7 @@ def search(
         examination: the implementation.
         examples: the number of scenarios.
         seed_number: the random seed.
-        note: receives each result before the first failure, and an outage, which is not shrunk.
+        note: receives each result before the first failure, and the first outage, after which only safety is tested.
         guarantees: the requirements on the cluster.
     """
     from hypothesis import strategies as st
@@ -268,17 +326,20 @@ def search(
     )
     nodes = st.sampled_from([["master"] * 3, ["master"], ["master"] * 2, ["master"] * 3 + ["slave"], ["master"] * 5])
     episodes = st.lists(episode, min_size=LONGEST // 2, max_size=LONGEST)
-    programs = st.builds(fitted, nodes, episodes).filter(lambda program: program.steps)
+    outage = st.builds(TotalOutage, st.integers(0, 4), st.booleans(), st.integers(0, 1), st.booleans())
+    mostly_outages = st.lists(st.integers(0, 4).flatmap(lambda n: outage if n else episode), min_size=3, max_size=5)
+    with_a_minority = st.sampled_from([["master"] * 3, ["master"] * 3, ["master"] * 3 + ["slave"], ["master"] * 5])
+    kinds = (st.builds(fitted, nodes, episodes),) * 2 + (st.builds(fitted, with_a_minority, mostly_outages),)
+    programs = st.sampled_from(kinds).flatmap(lambda kind: kind).filter(lambda program: program.steps)
 
     def life(program: Program) -> None:
         nonlocal guarantees
         judgement = judge_program(program, examination, guarantees)
-        if judgement.unavailable and guarantees.window:
-            # Shrinking would wait for the whole window at every attempt, so go on to test safety alone.
-            note(judgement._replace(program=judgement.asked))
-            guarantees = guarantees._replace(window=None)
-        else:
-            notes.take(judgement)
+        if judgement.unavailable:
+            note(outage_in(judgement, examination, guarantees))
+            guarantees = guarantees.safety_alone
+            judgement = judge_program(program, examination, guarantees)
+        notes.take(judgement)
 
     found: ScenarioJudgement | None = smallest_bad(programs, life, examples, seed_number)
     if found is None or found.standing is not CaseResult.DIFFERS:

@@ -2,7 +2,8 @@
 
 *Safety* means that no answer was wrong, and *availability* that the cluster served when it had to. Both combine the
 sequential scenarios with the concurrent test. A cluster that stores nothing or skips every fault gives no wrong answer
-either, so such a run is undecided instead of passed.
+either, so such a run is undecided instead of passed. So is a run with a *gap*, such as no partition, until the user
+accepts that gap by its name.
 """
 
 from collections import Counter
@@ -14,8 +15,11 @@ from typing import Any
 from hammer2_oracle.conform.cluster import saved_history
 from hammer2_oracle.conform.cluster.concurrent import ConcurrentResult
 from hammer2_oracle.conform.cluster.scenario_checker import Guarantees
-from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement
+from hammer2_oracle.conform.cluster.scenarios import Answer, ScenarioJudgement
+from hammer2_oracle.conform.judging import GOOD
+from hammer2_oracle.conform.port.messages import Crash, Get, Partition, Pause, Put
 from hammer2_oracle.history.report import Report as HistoryReport
+from hammer2_oracle.terminal.restrictions import Gap
 from hammer2_oracle.terminal.words import counted
 
 PASSED, FAILED, UNDECIDED = "passed", "failed", "undecided"
@@ -24,6 +28,7 @@ STEPS = (
     *("fail", "fail at flush", "fail at resync", "crash", "crash at flush", "crash at resync"),
 )
 """The steps that need no capability."""
+SECOND_CLIENT = frozenset({Answer(Put, 1, "acknowledged"), Answer(Get, 1, "read")})
 
 
 @dataclass
@@ -34,13 +39,13 @@ class ClusterReport:
     scenarios: int = 0
     faults_applied: int = 0
     acknowledged: int = 0
-    stored: bool = False
-    """Whether any put of a scenario was acknowledged."""
+    answers: set[Answer] = field(default_factory=set)
     unsafe: bool = False
     unavailable: bool = False
+    cut_short: bool = False
+    """Whether a wrong answer or an error ended a scenario. The search for further failures then stops."""
     concurrent: ConcurrentResult | None = None
     history_file: Path | None = None
-    delayed_a_fault: bool = False
     performed: set[str] = field(default_factory=set)
     """The kinds of step that the cluster did not skip."""
 
@@ -49,11 +54,43 @@ class ClusterReport:
         self.scenarios += 1
         self.faults_applied += judgement.faults_applied
         self.acknowledged += judgement.acknowledged
-        self.delayed_a_fault |= judgement.delays_a_fault
         self.performed |= judgement.performed
-        self.stored |= judgement.keeps_something
+        self.answers |= judgement.answers
         self.unavailable |= judgement.unavailable
         self.unsafe |= judgement.breach is not None and not judgement.unavailable
+        self.cut_short |= judgement.standing not in GOOD and not judgement.unavailable
+
+    @property
+    def stored(self) -> bool:
+        """Whether any put of a scenario was acknowledged."""
+        return any(answer.step is Put and answer.ended == "acknowledged" for answer in self.answers)
+
+    def gaps(self, capabilities: Collection[str]) -> Iterator[tuple[str, Gap]]:
+        """Yield what was never tried because of the adapter. What an option leaves out is the user's choice."""
+        run = self.concurrent or ConcurrentResult()
+        always_skipped = run.drawn_faults - run.applied_faults
+        if "concurrent" not in capabilities:
+            if not self.answers >= SECOND_CLIENT:
+                yield "no second client wrote and read, which needs the capability clients", Gap.ONE_CLIENT
+            yield "no operations overlapped, which needs the capability concurrent", Gap.NO_CONCURRENCY
+        if Partition in always_skipped or not {"concurrent", "partition"} <= {*capabilities}:
+            yield "no partition was applied, which needs the capabilities concurrent and partition", Gap.NO_PARTITION
+        if "pause" in capabilities and (Pause in always_skipped or "concurrent" not in capabilities):
+            yield "no node was paused, although the adapter declares pause", Gap.NO_PAUSE
+        has_crashed = Crash in run.applied_faults or any(step.startswith("crash") for step in self.performed)
+        if (self.scenarios or Crash in always_skipped) and not has_crashed:
+            yield "no node crashed", Gap.NO_CRASH
+        if self.scenarios:
+            yield from self._gaps_of_the_scenarios(capabilities, run)
+
+    def _gaps_of_the_scenarios(self, capabilities: Collection[str], run: ConcurrentResult) -> Iterator[tuple[str, Gap]]:
+        if "replace" in capabilities and "replace" not in self.performed:
+            yield "no disk was replaced, although the adapter declares replace", Gap.NO_REPLACE
+        if self.performed.isdisjoint({"fail at flush", "crash at flush"}):
+            # Only such a fault shows a change that is acknowledged too early.
+            yield "no node failed during a flush", Gap.NO_DELAYED_FAULT
+        if not (run.unknown_changes or any(answer.ended == "unknown" for answer in self.answers)):
+            yield "no change had an unknown outcome, so none reached only a minority", Gap.NO_UNKNOWN_OUTCOME
 
     def unanswered_steps(self, capabilities: Collection[str]) -> list[str]:
         """Name the kinds of step that the scenarios never asked for, or that the cluster always skipped."""
@@ -65,6 +102,8 @@ class ClusterReport:
         """The reason why the absence of violations proves nothing, or the empty string."""
         if self.scenarios and not self.stored:
             return "no put was acknowledged, so safety was not tested"
+        if self.scenarios and not any(answer.ended == "read" for answer in self.answers):
+            return "no read was answered, so safety was not tested"
         if self.scenarios and not self.faults_applied:
             return "every fault was skipped; implement fail or crash"
         if self.concurrent and self.concurrent.inconclusive:
@@ -78,7 +117,7 @@ class ClusterReport:
             "safety": self.unsafe or (run is not None and run.verdict.linearizable is False),
             "availability": self.unavailable or (run is not None and bool(run.outages)),
         }
-        otherwise = PASSED if complete and not self.inconclusive else UNDECIDED
+        otherwise = PASSED if complete and not (self.cut_short or self.inconclusive) else UNDECIDED
         return {name: FAILED if bad else otherwise for name, bad in violated.items()}
 
     def save_history(self, directory: Path, rerun: saved_history.Rerun) -> None:

@@ -18,7 +18,17 @@ from hammer2_oracle.conform.cluster.scenario_checker import STRICT, Guarantees, 
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
-from hammer2_oracle.conform.port.messages import Crash, Fail, Put, Remove, Replace, ScenarioQuestion, Step, StepResult
+from hammer2_oracle.conform.port.messages import (
+    Crash,
+    Fail,
+    Get,
+    Put,
+    Remove,
+    Replace,
+    ScenarioQuestion,
+    Step,
+    StepResult,
+)
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.shrinking import shrink
 
@@ -32,6 +42,14 @@ class Program(NamedTuple):
 
     scenario: ScenarioQuestion
     steps: tuple[Step, ...]
+
+
+class Answer(NamedTuple):
+    """How a client's step ended."""
+
+    step: type[Step]
+    client: int
+    ended: str
 
 
 class ScenarioJudgement(NamedTuple):
@@ -65,9 +83,14 @@ class ScenarioJudgement(NamedTuple):
         return Program(self.program.scenario, self.program.steps[: len(self.replies)])
 
     @property
-    def keeps_something(self) -> bool:
-        """Whether a put was acknowledged."""
-        return bool(self._count((Put,), "acknowledged"))
+    def answers(self) -> set[Answer]:
+        """The kinds of answer that the cluster gave to its clients."""
+        replies = zip(self.program.steps, self.replies, strict=False)
+        return {
+            Answer(type(step), step.client, reply.ended)
+            for step, reply in replies
+            if isinstance(step, Put | Get | Remove) and isinstance(reply, StepResult)
+        }
 
     @property
     def acknowledged(self) -> int:
@@ -85,11 +108,6 @@ class ScenarioJudgement(NamedTuple):
         replies = zip(self.program.steps, self.replies, strict=False)
         steps = (msgspec.to_builtins(step) for step, reply in replies if isinstance(reply, StepResult))
         return {step["do"] if step.get("at", "now") == "now" else f"{step['do']} at {step['at']}" for step in steps}
-
-    @property
-    def delays_a_fault(self) -> bool:
-        """Whether the cluster agreed to fail a node in the middle of a flush or a resync."""
-        return any(" at " in step for step in self.performed)
 
     @property
     def unavailable(self) -> bool:
@@ -161,6 +179,13 @@ def smallest(bad: ScenarioJudgement, judge: Callable[[Program], ScenarioJudgemen
         return (_cut_at_failure(judge(program)) for program in _smaller(larger.program))
 
     return shrink(_cut_at_failure(bad), candidates, lambda judgement: alike(judgement, bad))
+
+
+def outage_in(judgement: ScenarioJudgement, examination: Examination, guarantees: Guarantees) -> ScenarioJudgement:
+    """Return the steps that lead to an outage. They are shrunk unless each attempt would wait for a window."""
+    if guarantees.window:
+        return _cut_at_failure(judgement)
+    return smallest(judgement, lambda program: judge_program(program, examination, guarantees))
 
 
 def _cut_at_failure(judgement: ScenarioJudgement) -> ScenarioJudgement:

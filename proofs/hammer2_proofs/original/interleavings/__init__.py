@@ -10,6 +10,7 @@ Read ``subject``, ``rules``, ``invariants`` and ``machine`` first. Each of three
 from hammer2_proofs.original.interleavings.bounds import Bounds
 from hammer2_proofs.original.interleavings.cluster.exhaustive import SearchResult, search
 from hammer2_proofs.original.interleavings.cluster.machine import InterleavingMachine
+from hammer2_proofs.original.interleavings.designs.gaps import UndecidedError
 from hammer2_proofs.original.interleavings.designs.injector import Faults
 from hammer2_proofs.original.interleavings.designs.machine import ImplementationMachine, Report, check_implementation
 from hammer2_proofs.original.interleavings.designs.subject import Implementation, Refused
@@ -25,6 +26,7 @@ __all__ = [
     "Refused",
     "Report",
     "SearchResult",
+    "UndecidedError",
     "check_implementation",
     "search",
 ]

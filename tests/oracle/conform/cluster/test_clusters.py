@@ -18,6 +18,7 @@ from hammer2_oracle.conform.cluster.scenario_checker import Guarantees, Scenario
 from hammer2_oracle.conform.cluster.scenarios import judge_program
 from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.port.messages import Crash, Get, Partition, Pause, Put, ScenarioQuestion, StepResult
+from hammer2_oracle.terminal.restrictions import accept_words
 from tests.support.marks import first_in_ci
 from tests.support.paths import PORTS, ROOT
 from tests.support.toolchain_kit import needs
@@ -26,6 +27,7 @@ DICTIONARY = [sys.executable, str(PORTS / "dictionary_cluster.py")]
 THREADED = str(PORTS / "threaded_cluster.py")
 ETCD = [sys.executable, str(ROOT / "examples" / "etcd" / "adapter.py")]
 PASSED = ("passed", "passed")
+SEQUENTIAL = {"no-concurrency", "no-partition"}
 
 
 @pytest.fixture(autouse=True)
@@ -44,6 +46,10 @@ def conform(options, command):
     report = json.loads(result.stdout)
     assert result.exit_code == report["status"]
     return report, (report["cluster"]["safety"], report["cluster"]["availability"])
+
+
+def accepting(*gaps):
+    return " ".join(accept_words(gaps))
 
 
 def timed_out(name, content):
@@ -73,7 +79,7 @@ def test_only_the_strict_profile_orders_timed_out_changes(steps):
 @pytest.mark.slow
 @pytest.mark.parametrize("behaviour", ["election", "late", "reordered"])
 def test_legal_timeouts_pass_by_default_and_fail_the_strict_profile(behaviour):
-    report, verdicts = conform("", [*DICTIONARY, behaviour])
+    report, verdicts = conform(accepting("one-client", *SEQUENTIAL), [*DICTIONARY, behaviour])
     assert (report["status"], verdicts) == (0, PASSED)
     assert min(report["cluster"]["faults_applied"], report["cluster"]["acknowledged"]) > 20
     with closing(Examination([*DICTIONARY, behaviour], 30)) as examination:
@@ -107,9 +113,41 @@ def test_a_run_without_faults_is_undecided(options):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("options", "adapter", "gaps"),
+    [
+        ("", "election", {"one-client", *SEQUENTIAL}),
+        ("", "election clients partition", SEQUENTIAL),
+        ("", "election clients replace pause", {"no-replace", "no-pause", *SEQUENTIAL}),
+        ("", "skips-client-1 clients", {"one-client", "no-unknown-outcome", *SEQUENTIAL}),
+        ("", "skips-crashes clients", {"no-crash", "no-unknown-outcome", *SEQUENTIAL}),
+        ("--fault-rounds 0", "election concurrent", {"no-partition"}),
+        ("--concurrent-only --fault-rounds 3", "correct concurrent partition pause", {"no-partition", "no-pause"}),
+    ],
+)
+def test_each_gap_leaves_a_cluster_undecided_until_it_is_accepted_by_name(options, adapter, gaps):
+    command = [*DICTIONARY, *adapter.split()]
+    report, verdicts = conform(options, command)
+    assert (report["status"], verdicts) == (3, ("undecided", "undecided"))
+    open_gaps = {entry["option"] for entry in report["restrictions"] if not entry["accepted"]}
+    assert open_gaps == {f"--accept {gap}" for gap in gaps}
+    report, verdicts = conform(f"{options} {accepting(*gaps)}", command)
+    assert (report["status"], verdicts) == (0, PASSED)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", ["--fault-rounds 0", "--concurrent-only --fault-rounds 1"])
+def test_safety_does_not_pass_without_an_answered_read(options):
+    options += f" --recovery-window 0.01 {accepting('no-partition', 'no-unknown-outcome')}"
+    _, verdicts = conform(options, [*DICTIONARY, "refuses-reads", "concurrent"])
+    assert verdicts == ("undecided", "failed")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("options", ["--fault-rounds 0", "--concurrent-only --fault-rounds 1"])
 def test_availability_is_a_separate_verdict(options, tmp_path):
-    options += " --recovery-window 0.5 --junit report.xml --html report.html"
+    options += " --recovery-window 0.5 --junit report.xml --html report.html "
+    options += accepting("no-partition", "no-unknown-outcome")
     report, verdicts = conform(options, [*DICTIONARY, "stays-down", "concurrent"])
     assert (report["status"], verdicts) == (1, ("passed", "failed"))
     assert '<failure message="availability failed"' in (tmp_path / "report.xml").read_text()
@@ -229,7 +267,8 @@ def test_our_cluster_fails_with_a_quorum_of_one():
 @pytest.mark.long
 def test_etcd_passes_with_default_reads():
     needs("etcd")
-    report, verdicts = conform("--fault-rounds 4 --recovery-window 60 --timeout 60", ETCD)
+    gaps = accepting("no-delayed-fault", "skipped")
+    report, verdicts = conform(f"--fault-rounds 4 --recovery-window 60 --timeout 60 {gaps}", ETCD)
     assert (report["status"], verdicts) == (0, PASSED), report
     assert report["cluster"]["concurrent"]["faults_applied"] == 4
     assert report["cluster"]["concurrent"]["timeouts"] > 0

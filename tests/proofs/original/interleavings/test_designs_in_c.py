@@ -19,7 +19,7 @@ from hammer2_oracle.testing import DecisionMachine
 from hammer2_proofs.original.interleavings import Refused, check_implementation
 from hammer2_proofs.support.callbacks import with_callback_errors
 from tests.proofs.original.interleavings.test_exceptions import both_ways, design_with, rules_in, search
-from tests.proofs.original.interleavings.test_implementation import Plain
+from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
 
 pytestmark = pytest.mark.slow
 
@@ -129,8 +129,8 @@ def test_the_log_repeats_the_calls_of_each_run_and_of_each_shorter_one(check):
 def test_two_searches_have_a_log_each_and_leave_none():
     seen = []
     inner = design_with(close=lambda _: seen.append(len(logs())))
-    outer = design_with(close=lambda _: check_implementation(inner, masters=[3], runs=1, seed=1))
-    check_implementation(outer, masters=[3], runs=1, seed=1)
+    outer = design_with(close=lambda _: check_implementation(inner, masters=[3], runs=1, seed=1, accept=PLAIN_GAPS))
+    check_implementation(outer, masters=[3], runs=1, seed=1, accept=PLAIN_GAPS)
     assert (seen, logs()) == ([2], [])
 
 

@@ -12,13 +12,13 @@ from hypothesis import Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
-from tests.proofs.original.interleavings.test_implementation import Plain
+from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
 
 pytestmark = pytest.mark.slow
 
 
 def search(design):
-    check_implementation(design, seed=1, runs=2)
+    check_implementation(design, masters=[3, 4, 5], seed=1, runs=2, accept=PLAIN_GAPS)
 
 
 def under_hypothesis(design):
@@ -214,4 +214,4 @@ def test_a_wrapper_that_runs_its_coroutine_is_accepted():
         yield from ()
 
     design = design_with(close=wraps(coroutine)(lambda _: asyncio.run(coroutine())), leaks=leaks)
-    assert check_implementation(design, masters=[3], runs=1, seed=1).runs == 1
+    assert check_implementation(design, masters=[3], runs=1, seed=1, accept=PLAIN_GAPS).runs == 1

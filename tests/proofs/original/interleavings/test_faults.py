@@ -10,7 +10,7 @@ import pytest
 from examples.paxos.test_paxos import Paxos
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
 from hammer2_proofs.original.interleavings.designs.injector import Injector
-from tests.proofs.original.interleavings.test_implementation import OffersEverything, Plain
+from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, OffersEverything, Plain
 from tests.support.marks import first_in_ci
 
 KINDS = {"partition", "loss", "delay", "repeat", "crash"}
@@ -126,7 +126,7 @@ def test_a_correct_design_passes_with_every_kind_of_fault(design):
 @pytest.mark.long
 @pytest.mark.parametrize("design", [Paxos, WithDisks])
 def test_a_correct_design_passes_with_the_defaults(design):
-    assert check_implementation(design, seed=2).runs == 150
+    assert check_implementation(design, seed=2).runs == 200
 
 
 @pytest.mark.slow
@@ -234,11 +234,18 @@ class AsksOnlyForClients(NeverAsks):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("design", "tried"),
-    [(Plain, []), (NeverAsks, []), (AsksOnlyAtWrites, ["crash"]), (AsksOnlyForClients, ["lost", "delay", "repeat"])],
+    ("design", "tried", "closed_gap"),
+    [
+        (Plain, [], None),
+        (NeverAsks, [], None),
+        (AsksOnlyAtWrites, ["crash"], "no-crash-in-call"),
+        (AsksOnlyForClients, ["lost", "delay", "repeat"], "no-message-fault"),
+    ],
 )
-def test_a_pass_names_the_faults_that_have_hit_something_and_those_that_have_not(design, tried):
-    report = str(check_implementation(design, masters=[3], runs=5, seed=1))
+def test_a_pass_names_the_faults_that_have_hit_something_and_those_that_have_not(design, tried, closed_gap):
+    report = str(check_implementation(design, masters=[3], runs=5, seed=1, accept=PLAIN_GAPS))
+    [gaps] = re.findall("(?m)^accepted gaps: (.*)", report)
+    assert gaps.split(", ") == [gap for gap in PLAIN_GAPS if gap != closed_gap]
     injected = "".join(re.findall("(?m)^injected.*", report))
     [not_tried] = re.findall("(?m)^not tried: [^;]*", report)
     for word in ("partition", "crash", "lost", "delay", "repeat"):

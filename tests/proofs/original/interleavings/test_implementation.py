@@ -11,11 +11,14 @@ from hypothesis import HealthCheck, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster import UnknownOutcomeError
-from hammer2_proofs.original.interleavings import ImplementationMachine, Refused, check_implementation
+from hammer2_proofs.original.interleavings import ImplementationMachine, Refused, UndecidedError, check_implementation
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 from tests.support.register import Register, Unavailable, Version
 from tests.support.toolchain_kit import needs
+
+WITHOUT_FAULTS = ("no-partition", "no-message-fault", "no-crash-in-call")
+PLAIN_GAPS = (*WITHOUT_FAULTS, "no-unknown-outcome")
 
 
 class Plain(Register):
@@ -161,11 +164,45 @@ class RollbackCommits(OffersEverything):
     ),
 )
 def test_a_correct_design_passes_and_learns_what_was_not_checked(design, missing, capsys):
-    report = check_implementation(design, masters=[3, 4], runs=15, seed=1)
+    report = check_implementation(design, masters=[3, 4], runs=15, seed=1, accept=PLAIN_GAPS)
     assert set(report.unchecked.values()) == missing
     assert report.runs / 2 < report.productive_runs <= report.runs
     printed = capsys.readouterr().out
     assert all(name in printed for name in report.unchecked)
+
+
+@pytest.mark.parametrize("gap", PLAIN_GAPS)
+def test_accepting_the_other_gaps_does_not_accept_this_one(gap):
+    others = [other for other in PLAIN_GAPS if other != gap]
+    with pytest.raises(UndecidedError) as caught:
+        check_implementation(Plain, masters=[3], runs=1, seed=1, accept=others)
+    assert re.findall(r"(?m)^  ([\w-]+):", str(caught.value)) == [gap]
+
+
+@pytest.mark.slow
+def test_only_a_commit_counts_as_an_unknown_outcome():
+    class DoubtsItsReads(Plain):
+        def lock(self, client):
+            try:
+                return super().lock(client)
+            except Unavailable:
+                raise UnknownOutcomeError from None
+
+    check_implementation(LosesItsLockInAnyCrash, masters=[3], runs=2, seed=1, accept=WITHOUT_FAULTS)
+    with pytest.raises(UndecidedError, match="no-unknown-outcome"):
+        check_implementation(DoubtsItsReads, masters=[3], runs=2, seed=1, accept=WITHOUT_FAULTS)
+
+
+@pytest.mark.slow
+def test_the_default_sizes_include_two_masters():
+    class OneOfTwoServes(Plain):
+        def __init__(self, replicas):
+            super().__init__(replicas)
+            self.majority -= replicas == 2
+
+    assert "on 2, 3, 4, 5 masters" in str(check_implementation(Plain, runs=1, seed=1, accept=PLAIN_GAPS))
+    with pytest.raises(AssertionError, match=r"(?s)is violated.*masters=2"):
+        check_implementation(OneOfTwoServes, runs=2, seed=1)
 
 
 @pytest.mark.slow
@@ -204,6 +241,8 @@ def test_a_wrong_design_fails_with_a_short_program(design):
         (Plain, {"masters": 3}),
         (Plain, {"masters": [0]}),
         (Plain, {"runs": 0}),
+        (Plain, {"accept": "no-partition"}),
+        (Plain, {"accept": ["everything"]}),
         (Plain, {"register": "no"}),
         (type("ReturnsNothing", (Plain,), {"lock": lambda *_: None}), {}),
         (type("VotesWithoutDisks", (Plain,), {"vote": OffersEverything.vote}), {}),
@@ -232,7 +271,7 @@ def test_the_c_example_of_the_manual_passes(tmp_path, monkeypatch):
     subprocess.run(command.split(), check=True)
     names = {}
     exec(glue, names)  # noqa: S102 - our own manual
-    names["check_implementation"] = partial(check_implementation, runs=5, seed=1)
+    names["check_implementation"] = partial(check_implementation, runs=3, seed=1)
     names["test_the_c_register"]()
 
 
@@ -251,7 +290,7 @@ def test_the_seed_repeats_the_steps_and_the_designs_own_choices():
                 super().fail(replica)
                 calls.append((replica, random.random()))
 
-        check_implementation(DrawsTimeouts, masters=[3], runs=1, seed=seed)
+        check_implementation(DrawsTimeouts, masters=[3], runs=1, seed=seed, accept=PLAIN_GAPS)
         return calls
 
     state = random.getstate()

@@ -5,10 +5,10 @@ from itertools import count
 
 import pytest
 
-from hammer2_proofs.original.interleavings import check_implementation
+from hammer2_proofs.original.interleavings import UndecidedError, check_implementation
 from hammer2_proofs.original.interleavings.designs import search_clock
 from tests.proofs.original.interleavings.test_exceptions import both_ways, design_with, search
-from tests.proofs.original.interleavings.test_implementation import Plain
+from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
 
 pytestmark = pytest.mark.slow
 
@@ -35,16 +35,23 @@ def test_the_seed_comes_before_the_first_run_and_the_progress_during_the_runs(sl
         printed.append(capsys.readouterr().err)
         return slow_design(masters)
 
-    report = check_implementation(factory, runs=1, seed=77, seconds=100)
+    report = check_implementation(factory, runs=1, seed=77, seconds=100, accept=PLAIN_GAPS)
     assert "seed=77" in printed[0]
-    assert "run 2 of 3" in printed[2]
+    assert "run 2 of 4" in printed[2]
     assert "left out" not in str(report)
 
 
 def test_the_report_counts_the_runs_that_the_limit_left_out(slow_design):
-    report = check_implementation(slow_design, runs=2, seed=1, seconds=35)
+    report = check_implementation(slow_design, runs=2, seed=1, seconds=35, accept=[*PLAIN_GAPS, "untried-size"])
     assert report.runs == 3
-    assert "left out 3 runs: 1 on 4 masters, 2 on 5 masters" in str(report)
+    assert "left out 5 runs: 1 on 4 masters, 2 on 5 masters, 2 on 2 masters" in str(report)
+    assert "on 3, 4 masters" in str(report)
+
+
+def test_a_size_without_any_run_is_a_gap(slow_design):
+    assert check_implementation(slow_design, masters=[3, 4], runs=2, seed=1, seconds=35, accept=PLAIN_GAPS).runs == 3
+    with pytest.raises(UndecidedError, match="untried-size"):
+        check_implementation(slow_design, masters=[3, 4], runs=2, seed=1, seconds=25, accept=PLAIN_GAPS)
 
 
 def test_no_finished_run_is_no_pass(slow_design):

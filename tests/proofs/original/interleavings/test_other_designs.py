@@ -4,6 +4,7 @@ import pytest
 
 from hammer2_cluster import UnknownOutcomeError
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
+from tests.proofs.original.interleavings.test_implementation import WITHOUT_FAULTS
 
 
 class Ballots:
@@ -119,7 +120,7 @@ def test_a_safe_design_passes_with_its_disks(design, register):
         def disk(self, node):
             return self.versions[node]
 
-    report = check_implementation(WithDisks, runs=5, seed=1, register=register)
+    report = check_implementation(WithDisks, runs=4, seed=1, register=register, accept=WITHOUT_FAULTS)
     assert ("an_exclusive_lock_excludes" in report.unchecked) == register
     assert ("updates may be lost" in str(report)) == register
 

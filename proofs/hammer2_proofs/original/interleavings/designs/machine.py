@@ -5,7 +5,7 @@
 import random
 import secrets
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
@@ -15,6 +15,7 @@ from hammer2_cluster.reference.arguments import check_number
 from hammer2_proofs.original.interleavings import invariants
 from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Bounds, check_bounds
 from hammer2_proofs.original.interleavings.designs.catching_up import ResyncRounds, must_catch_up
+from hammer2_proofs.original.interleavings.designs.gaps import Gap, check_names, gaps_of, require_accepted
 from hammer2_proofs.original.interleavings.designs.plain_calls import call_plain
 from hammer2_proofs.original.interleavings.designs.rounds import Round
 from hammer2_proofs.original.interleavings.designs.run_log import RunLog
@@ -85,14 +86,22 @@ class Report(_ReportFields):
 
     It is no field, because programs unpack the other four.
     """
+    _sizes: Sequence[int] = ()
+    """The numbers of masters on which a run has finished."""
+    _unknown_commits = 0
+    _gaps: Sequence[Gap] = ()
     _left_out: Sequence[tuple[int, int]] = ()
     """Each number of masters with the runs for which no time was left."""
     _is_ordered = False
 
     def __str__(self) -> str:
         lines = [
-            f"{self.runs} runs passed with seed {self.seed}; {self.productive_runs} had two commits and two crashes"
+            f"{self.runs} runs passed with seed {self.seed}, on {', '.join(map(str, self._sizes))} masters",
+            f"{self.productive_runs} had two commits and two crashes",
+            f"commits of unknown outcome: {self._unknown_commits:,}",
         ]
+        if self._gaps:
+            lines.append(f"accepted gaps: {', '.join(self._gaps)}")
         if self._left_out:
             shares = ", ".join(f"{runs} on {masters} masters" for masters, runs in self._left_out)
             lines.append(f"the time limit left out {sum(runs for _, runs in self._left_out)} runs: {shares}")
@@ -175,7 +184,7 @@ class ImplementationMachine(Machine):
 
     def _create(self, bounds: Bounds, opening_lines: list[str]) -> None:
         subject = ImplementationSubject(call_plain(self._factory, "factory", bounds.masters), bounds.masters)
-        self._injector = subject.injector
+        self._design, self._injector = subject, subject.injector
         self._begin(subject, bounds, opening_lines, PlainRegister if self._is_register else Register)
 
     def _close(self) -> None:
@@ -356,24 +365,28 @@ class ImplementationMachine(Machine):
 def check_implementation(
     factory: Factory,
     *,
-    masters: Sequence[int] = (3, 4, 5),
+    masters: Sequence[int] = (3, 4, 5, 2),
     runs: int = 50,
     seed: int | None = None,
     register: bool = False,
     seconds: float | None = None,
+    accept: Collection[str] = (),
 ) -> Report:
     """Take random steps on an implementation, check the invariants, and print and return a report.
 
     Args:
         factory: creates an ``Implementation``, given the number of masters. Usually this is its class.
-        masters: the numbers of masters to try.
+        masters: the numbers of masters to try, in this order.
         runs: the number of runs for each of them.
         seed: by default a new one.
         register: whether the design is a plain register, in which locks may overlap and updates may be lost.
         seconds: a limit in real time, which is checked between steps. The report counts the runs that it left out.
+        accept: the gaps with which the search may pass: "no-partition", "no-message-fault", "no-crash-in-call",
+            "no-unknown-outcome" or "untried-size".
 
     Raises:
         AssertionError: an invariant is violated. A note on the error has a short program that repeats it.
+        UndecidedError: no invariant is violated, but the search has a gap that ``accept`` does not name.
         TimeoutError: no run has finished within ``seconds``.
         TypeError: an argument has the wrong type, or a method is missing or async.
         ValueError: an argument is out of range.
@@ -390,10 +403,12 @@ def check_implementation(
         raise TypeError(f"register must be True or False, not {register!r}")
     if seconds is not None:
         _check_seconds(seconds)
+    check_names(accept)
     seed = secrets.randbits(32) if seed is None else seed
     callers_state = random.getstate()  # each run seeds the module, so that a design repeats its own choices
     try:
         report = _search(factory, masters, runs, seed, register=register, seconds=seconds)
+        require_accepted(report._gaps, accept)
     except BaseException as error:
         notes_of(error).append(f"Reproduce with: seed={seed}")
         make_visible(error)
@@ -421,6 +436,8 @@ def _search(
     clock = SearchClock(seed, total, seconds)
     left_out = Counter({size: runs * masters.count(size) for size in masters})
     counts, injected = Counter[str](), Counter[str]()
+    sizes = set[int]()
+    unknown_commits = 0
     is_ordered = False
     offers = frozenset[Feature]()
     for run in range(total):
@@ -437,6 +454,8 @@ def _search(
         if error is not None:
             raise_unchanged(error)
         left_out[size] -= 1
+        sizes.add(size)
+        unknown_commits += machine._design.unknown_commits
         offers = machine._subject.offers
         counts += machine.counts
         injected += machine._injector.injected
@@ -446,6 +465,9 @@ def _search(
         unchecked[EXCLUSION] = "register=False"
     report = Report(seed, counts["whole runs"], counts["productive runs"], unchecked)
     report._left_out = [(size, count) for size, count in left_out.items() if count]
+    report._sizes = sorted(sizes)
+    report._unknown_commits = unknown_commits
+    report._gaps = [*gaps_of(injected, unknown_commits, {*masters} - sizes)]
     report._is_ordered = is_ordered and not injected[Kind.REPEAT]
     if Feature.FAULTS in offers:
         report.injected = {str(kind): injected[kind] for kind in Kind}

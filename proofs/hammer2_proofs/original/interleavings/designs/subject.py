@@ -93,6 +93,9 @@ class ImplementationSubject:
         self._just_resynced: int | None = None
         self._disturbed: Final = set[int]()
         """The nodes that a fault inside the calls may have hit since their last resync."""
+        self._writers: Final = set[int]()
+        """The clients that have modified the file under their latest lock."""
+        self.unknown_commits = 0
         self.injector: Final = Injector(masters)
         if Feature.FAULTS in optional:
             self._call("use_faults", self.injector)
@@ -124,6 +127,7 @@ class ImplementationSubject:
             if isinstance(error, UnknownOutcomeError):
                 self._sound.clear()
                 reply = Reply.UNKNOWN
+                self.unknown_commits += step.rule == "unlock" and client in self._writers
             failure = Answer(reply, client, sound_masters=sound_masters, refusal=Refusal(_call_of(step), error))
             return [failure._replace(may_leave_traces=step.rule == "unlock" and self._is_disturbed)]
         return answers
@@ -164,11 +168,13 @@ class ImplementationSubject:
 
     def _lock(self, client: int, shared: bool) -> list[Answer]:
         content = self._call("lock_shared", client) if shared else self._call("lock", client)
+        self._writers.discard(client)
         self._locks[client] = Lock(client, shared, frozenset(self._running))
         return [Answer(Reply.GRANTED, client, _as_content(content, "lock"))]
 
     def _modify(self, client: int, data: bytes) -> list[Answer]:
         self._call("modify", client, data)
+        self._writers.add(client)
         return [Answer(Reply.MODIFIED, client, data)]
 
     def _unlock(self, client: int) -> list[Answer]:
