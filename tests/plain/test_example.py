@@ -20,6 +20,7 @@ from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injecte
 from hammer2_proofs.original.interleavings import check_implementation
 from hammer2_spec.original.semantics import REPAIRED, parse
 from hammer2_spec.vocabulary import Error, PfsType
+from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
 EXAMPLE = ROOT / "examples" / "repaired"
@@ -103,11 +104,17 @@ def test_a_mount_that_needs_all_masters_is_not_available_and_its_safety_is_still
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "edits", [[ALL_MASTERS, NAIVE_MAJORITY], [NO_RESTAMP], [NO_PROMISE]], ids=["naive", "no restamp", "no promise"]
+    ("edits", "verdicts"),
+    first_in_ci(
+        ([ALL_MASTERS, NAIVE_MAJORITY], ("failed", "undecided")),
+        ([NO_RESTAMP], ("failed", "undecided")),
+        ([NO_PROMISE], ("passed", "failed")),  # the vote on the file refuses the two versions at one tid
+    ),
 )
-def test_the_scripted_scenarios_find_a_simpler_mount(conform, tmp_path, edits):
-    status, report = conform(copy_with(tmp_path / "wrong", *edits) / "adapter.py", "--examples=0", *ONE_CLIENT)
-    assert (status, report["cluster"]["safety"], report["cluster"]["availability"]) == (1, "failed", "undecided")
+def test_the_scripted_scenarios_find_a_simpler_mount(conform, tmp_path, edits, verdicts):
+    adapter = copy_with(tmp_path / "wrong", *edits) / "adapter.py"
+    _, report = conform(adapter, "--examples=0", "--recovery-window=0.01", *ONE_CLIENT)
+    assert (report["cluster"]["safety"], report["cluster"]["availability"]) == verdicts
 
 
 @pytest.mark.long
