@@ -434,7 +434,7 @@ pub fn serve<P: Port + 'static>(name: &str, version: &str) {
             continue;
         }
         let run = request["run"].number();
-        send(match caught(1000, || answer::<P>(run, &request)) {
+        send(match caught(|| answer::<P>(run, &request)) {
             Ok(result) => object! {"run": run, "result": result},
             Err(panic) => object! {"run": run, "error": panic.as_str()},
         });
@@ -446,9 +446,9 @@ pub fn serve<P: Port + 'static>(name: &str, version: &str) {
 thread_local!(static LAST_PANIC: RefCell<String> = RefCell::default());
 
 /// Return the result, or the place and the message of a panic, cut to the length that the protocol allows.
-fn caught<T>(length: usize, function: impl FnOnce() -> T) -> Result<T, String> {
+fn caught<T>(function: impl FnOnce() -> T) -> Result<T, String> {
     let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(function));
-    result.map_err(|_| LAST_PANIC.take().chars().take(length).collect())
+    result.map_err(|_| LAST_PANIC.take().chars().take(1000).collect())
 }
 
 fn introduction<P: Port>(name: &str, version: &str) -> Json {
@@ -500,8 +500,9 @@ fn decide<P: Port>(question: &Json) -> Json {
     cluster.flags.set(question["f"].number() as u32);
     cluster.focus.set(question["p"].index());
     cluster.error.set(99); // resolve must overwrite it
-    let panic = caught(100, || P::resolve(&cluster)).err(); // an error would fail all cases of this request
-    object! {"o": panic.as_deref().unwrap_or("ok"), "F": cluster.focus.get(), "e": cluster.error.get(), "g": cluster.flags.get()}
+                           // An error would fail all cases of this request, and a report does not quote an outcome.
+    let outcome = caught(|| P::resolve(&cluster)).inspect_err(|panic| eprintln!("{panic}")).map_or("panic", |()| "ok");
+    object! {"o": outcome, "F": cluster.focus.get(), "e": cluster.error.get(), "g": cluster.flags.get()}
 }
 
 /// Send a call with the present marks, and return its effects.

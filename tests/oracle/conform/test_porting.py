@@ -123,12 +123,13 @@ def test_a_wrong_operation_and_a_panic_in_rust_are_reported(crate):
 
 @pytest.mark.slow
 @needs_cargo
-def test_a_panic_in_resolve_fails_only_its_own_case(crate):
+def test_a_panic_in_resolve_fails_only_its_own_case(crate, capfd):
     resolve = 'fn resolve(cluster: &Cluster) { assert!(cluster.nchains.get() == 0, "a reason") }\nfn r#ref('
     port = build_rust(crate, "fn r#ref(", resolve)
     questions = [{"m": 1, "f": 0, "p": None, "s": slots} for slots in ([[6, 1, 0]], [])]
     [reply] = replies(port, {"run": 7, "resolve": questions})
-    assert [answer["o"].rpartition(": ")[2] for answer in reply["result"]] == ["a reason", "ok"]
+    assert [answer["o"] for answer in reply["result"]] == ["panic", "ok"]
+    assert "a reason" in capfd.readouterr().err
 
 
 @pytest.mark.slow
