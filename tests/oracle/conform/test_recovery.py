@@ -112,6 +112,15 @@ def test_a_node_disconnects_in_the_middle_of_a_call():
     )
 
 
+@pytest.mark.parametrize("operation", OPERATIONS)
+def test_a_correct_port_passes_with_any_one_operation(operation):
+    assert sequences([operation], nodes=1) == (None, 12)
+
+
+def test_the_recovery_alone_can_be_tested_by_properties():
+    assert conform(*ONE_NODE, "--properties-only")["status"] == 0
+
+
 def test_an_offered_operation_is_used_even_below_one_of_the_plain_port():
     edit("locking.py", "    resolve(cluster)  # F10", "    cluster.error = 1  # F10")
     assert sequences(["modify", "modsync"], nodes=1) == (None, 12)

@@ -113,7 +113,7 @@ class World:
         require(done.outcome == OK, f"no assertion of the port may fail, but {op} ends with {done.outcome!r}")
         self._take_over(done.state)
         if op in RETURNS_AN_ERROR:
-            return self._error_of(op, done.state)
+            return self._error_of(op)
         if op in ("unlock", "lookup_done"):
             return None
         result = msgspec.convert(None if done.result is UNSET else done.result, records.OPERATIONS[op][1])
@@ -123,12 +123,12 @@ class World:
         require(number is None or number < len(self._clusters), "an operation must name only clusters that exist")
         return None if number is None else self._clusters[number]
 
-    def _error_of(self, op: str, state: records.State) -> int:
+    def _error_of(self, op: str) -> int:
         """If the port does not show its error, take the one that its caller can read from the cluster."""
         if self._returned is not None:
             return self._returned
         success = ClusterFlag.LOCKED if op == "lock" else CLUSTER_WROK
-        return 0 if self._clusters[0].flags & success and 0 not in (state.freed or ()) else Error.INCOMPLETE
+        return 0 if self._clusters[0].flags & success else Error.INCOMPLETE
 
     def _take_over(self, state: records.State) -> None:
         if state.behind and 0 in state.behind:
@@ -142,8 +142,12 @@ class World:
             if change.data is not UNSET and chain.parent is not None and change.data != _data_of(chain):
                 require(sum(count for count, _ in change.data or ()) <= INODE_BYTES, "data must fit into its block")
                 chain.data = unpack(change.data)
+        cluster: Any
+        for number in state.freed or ():  # no reply shows its last state, but a caller in the plain port may look
+            cluster = self._cluster(number)
+            cluster.refs, cluster.flags, cluster.focus = 0, 0, None
         for number, record in (state.clusters or {}).items():
-            cluster: Any = self._cluster(number)
+            cluster = self._cluster(number)
             cluster.pmp = None if record.pmp is None else self._nodes.pfs
             cluster.refs, cluster.flags, cluster.error = record.refs, record.flags, record.error
             cluster.nchains, cluster.ddflag = record.nchains, record.ddflag
