@@ -9,7 +9,10 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE
+from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.conform.resolve import campaigns
+from hammer2_oracle.conform.run import Plan
+from hammer2_oracle.conform.vote.baseline import Baseline
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.decision.configuration import Configuration
 from hammer2_spec.original.decision.properties import PROPERTIES
@@ -94,6 +97,16 @@ def test_a_baseline_allows_its_violations_and_no_others():
     assert conform(*baseline, *port(**sticky))["status"] == ExitStatus.AGREE
     assert conform(*baseline, *port(nmasters="nmasters and 1", **sticky))["status"] == ExitStatus.DIFFER
     assert conform(*baseline, *port())["status"] == ExitStatus.UNDECIDED
+
+
+@pytest.mark.parametrize(
+    ("semantics", "accept", "accepted"),
+    [("repaired", (), []), ("seed", (), [False]), ("seed", ("no-operations",), [True])],
+)
+def test_a_baseline_leaves_out_only_operations_without_contracts_and_that_needs_accept(semantics, accept, accepted):
+    plan = Plan(baseline=Baseline(Path("known.json"), is_updated=True), accept=accept)
+    whole = Introduction(1, "port", "C", "1", ["resolve", "operations"], semantics)
+    assert [restriction.accepted for restriction in plan.restrictions(whole)] == accepted
 
 
 def test_a_port_without_resolve_has_no_properties():

@@ -129,6 +129,7 @@ def test_leaving_out_a_notice_fixes_nothing(options):
         assert (report["status"], len(unchecked(report))) == (status, 1)
 
 
+@pytest.mark.long
 def test_a_baseline_does_not_switch_off_the_operations():
     Path("known.json").write_text("{}")
     build("H2O_SNAPSHOT|H2O_RESOLVE", *EARLY_FLUSH)
