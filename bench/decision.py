@@ -50,7 +50,7 @@ def figures() -> Iterator[Figure]:
 def _checking() -> Iterator[Figure]:
     markers = {"check": b"\n", "collect": b'"collect"'}
     recordings = {name: f"data/golden/{name}-public.jsonl.xz" for name in markers}
-    checks = ((COMMAND, "check", recording) for recording in (GOLDEN, *recordings.values()))
+    checks = ((COMMAND, "check", "--semantics=upstream", recording) for recording in (GOLDEN, *recordings.values()))
     runs = side_by_side((sys.executable, "-c", PARSE_ONLY), *checks, rounds=3)
     parse, check, *others = (run.cpu_seconds for run in runs)
     yield Figure(f"check of {ROWS:,} recorded calls of resolve", check, "CPU-s")

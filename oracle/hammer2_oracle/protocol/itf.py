@@ -6,11 +6,11 @@ See https://apalache-mc.org/docs/adr/015adr-trace.html. Each state holds the spe
 
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import msgspec
-from msgspec import ValidationError
+from msgspec import ValidationError, structs
 
 from hammer2_oracle.protocol import kind
 from hammer2_oracle.protocol.following import Rules
@@ -26,6 +26,7 @@ from hammer2_oracle.protocol.record import (
     Value,
     require_whole,
 )
+from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_spec.replication.protocol.state import ALTERNATIVES, MECHANISMS, SEQUENCES, UNLIMITED, Phase, Setup, State
 
 ACTION: Final = "action"
@@ -213,7 +214,14 @@ def _with(value: Any, keys: Sequence[int], number: int) -> Any:  # noqa: ANN401 
     return type(value)._make(parts) if hasattr(value, "_make") else tuple(parts)
 
 
-KIND: Final = kind.KIND._replace(name="ITF trace", decode=decode)
+def _restrictions(trace: ProtocolTrace, accepted: Collection[str]) -> Iterator[Restriction]:
+    """ITF has no place for the action that closes a loop. That event shares the fields of an earlier state."""
+    states = [trace.start, *(event.seen for event in trace.events)]
+    is_closed = any(state is states[-1] for state in states[:-1])
+    return kind.restrictions(structs.replace(trace, events=trace.events[:-1]) if is_closed else trace, accepted)
+
+
+KIND: Final = kind.KIND._replace(name="ITF trace", decode=decode, restrictions=_restrictions)
 
 
 def text_of(trace: ProtocolTrace) -> str:

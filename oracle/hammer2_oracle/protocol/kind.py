@@ -47,7 +47,8 @@ def judge(
             yield i, differences(rules, trace, stop)
 
 
-def _restrictions(trace: ProtocolTrace, accepted: Collection[str]) -> Iterator[Restriction]:
+def restrictions(trace: ProtocolTrace, accepted: Collection[str]) -> Iterator[Restriction]:
+    """Yield what a trace leaves unchecked by omitting actions or states."""
     if any(event.action is None for event in trace.events):
         yield unless_accepted("any action is accepted where an event names none", Gap.NO_ACTIONS, accepted)
     if trace.events and not any(event.seen for event in trace.events):
@@ -103,5 +104,5 @@ KIND: Final = RecordKind(
     draw=draw,
     identify=lambda trace: str(trace.id),
     has_answer=lambda trace: any(event.action or event.seen for event in trace.events),
-    restrictions=_restrictions,
+    restrictions=restrictions,
 )

@@ -34,7 +34,7 @@ def sample(name):
 @pytest.mark.long
 @pytest.mark.parametrize(("name", "count"), [("check", 154_007), ("collect", 12_000)])
 def test_all_recordings_agree(name, count):
-    result = json.loads(run("check", "--json", FILES[name]).stdout)
+    result = json.loads(run("check", "--json", "--semantics", "upstream", FILES[name]).stdout)
     assert [result[key] for key in ("decision", "records", "agreed", "status")] == [name, count, count, 0]
 
 
