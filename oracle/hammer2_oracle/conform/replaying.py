@@ -17,8 +17,10 @@ from hammer2_oracle.conform.cluster.scenario_checker import Guarantees
 from hammer2_oracle.conform.cluster.scenarios import Program, ScenarioJudgement, judge_program
 from hammer2_oracle.conform.judging import GOOD, Criterion, by_comparison, judge_one
 from hammer2_oracle.conform.operation.by_contracts.checker import judge_by_contracts
+from hammer2_oracle.conform.operation.by_contracts.clauses import MARK_FIRST
 from hammer2_oracle.conform.operation.case import ModelledCase
 from hammer2_oracle.conform.operation.checker import OperationJudgement, judge_performance
+from hammer2_oracle.conform.operation.notices import MARKS_AT_AN_UNLOCK, UNSHOWN
 from hammer2_oracle.conform.output.divergence import (
     AnyDivergence,
     OperationDivergence,
@@ -33,6 +35,7 @@ from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.recovery.judgement import RecoveryJudgement, judge_sequence
 from hammer2_oracle.conform.resolve.properties import PropertyJudge, Violating
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port
+from hammer2_oracle.terminal.restrictions import Gap
 from hammer2_oracle.vote import references
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.upstream.vote.evaluation import Answers, decision_of
@@ -146,13 +149,20 @@ def _replay_divergence(
             return ReplayOutcome.FAILS, judgement, _describe(judgement)
         if isinstance(judgement.reply, Skipped):
             return ReplayOutcome.OPEN, judgement, f"skipped: {judgement.reply.reason}"
-        had_notices = isinstance(divergence, OperationDivergence) and divergence.has_notices
-        if had_notices and isinstance(judgement, OperationJudgement) and judgement.unchecked:
-            return ReplayOutcome.OPEN, judgement, f"it no longer shows {judgement.unchecked}"
+        if isinstance(divergence, OperationDivergence) and isinstance(judgement, OperationJudgement):
+            for gap in judgement.unchecked:
+                if _may_have_needed(divergence, gap):
+                    return ReplayOutcome.OPEN, judgement, f"it no longer shows {UNSHOWN[gap]}"
     if not divergence.stable:
         then = "was never repeated" if divergence.stable is None else "failed intermittently"
         return ReplayOutcome.OPEN, judgement, f"it {then}, and passed {TRIES} tries"
     return ReplayOutcome.FIXED, judgement, ""
+
+
+def _may_have_needed(divergence: OperationDivergence, gap: Gap) -> bool:
+    if gap is Gap.NO_MARKS_AT_CALLS:
+        return divergence.field.startswith((MARK_FIRST.name, MARKS_AT_AN_UNLOCK))
+    return divergence.has_notices
 
 
 def _run_case(divergence: AnyDivergence, examination: Examination) -> AnyJudgement:

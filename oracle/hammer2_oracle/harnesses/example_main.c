@@ -1,7 +1,7 @@
 /*
  * An example port in kernel style. This file is all that connects it to the oracle:
  *
- *     cc -o port example_*.c && hammer2-cluster conform -- ./port
+ *     cc -o port example_*.c && hammer2-cluster conform --accept known-defects -- ./port
  *
  * With all repairs: cc -DREPAIRED -o port example_main.c example_xop.c repaired_cluster.c
  *

@@ -13,7 +13,7 @@
  *                          conform then makes the queue of every node grow.
  *     H2P_CHK_MASK         The operation has upstream's chk_mask. It gets the bit of each started node, as run_mask does.
  *     H2P_CHECK_ONLY       There is no feed or collect.
- *     H2P_REFS(chain)      A chain's reference count. Leaks and double releases then become divergences.
+ *     H2P_REFS(chain)      A chain's reference count. Without it, leaks go unseen, and a run is undecided.
  *
  * The members that are used:
  *

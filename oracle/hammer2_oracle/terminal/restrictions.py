@@ -41,7 +41,6 @@ class Gap(StrEnum):
     NO_RETURNED_ERRORS = "no-returned-errors"
     NO_FAILED_READS = "no-failed-reads"
     NO_MARKS_AT_CALLS = "no-marks-at-calls"
-    NO_OTHER_NOTICES = "no-other-notices"
     NO_LOG = "no-log"
     NO_TREE = "no-tree"
     NO_ACTIONS = "no-actions"

@@ -201,3 +201,7 @@ def test_a_member_that_is_unlocked_before_its_node_is_marked_fails(mode):
     divergences = conform(*ONE_NODE, "--programs=1", *mode)["divergences"]
     assert divergences
     assert all("marked before its member is unlocked" in " ".join(each["rules"]) for each in divergences)
+
+    replace_once(Path("port.py"), ", self._world.marks())", ")")
+    assert run("replay", "divergences", "--", *PORT).exit_code == 3
+    assert conform(*ONE_NODE, "--programs=1", *mode, "--accept=no-returned-errors")["status"] == 3

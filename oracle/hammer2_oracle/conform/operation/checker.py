@@ -41,6 +41,7 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.picture import flag_names
 from hammer2_oracle.operations.recorded import Diverged
+from hammer2_oracle.terminal.restrictions import Gap
 from hammer2_spec.original.semantics import Semantics
 
 OperationReply: TypeAlias = Done | Skipped | Failed | ProtocolError | Diverged
@@ -68,8 +69,8 @@ class OperationJudgement(NamedTuple):
     expected: Any = None
     got: Any = None
     has_notices: bool = False
-    unchecked: str = ""
-    """The part of the operation that the port has not shown."""
+    unchecked: Sequence[Gap] = ()
+    """The parts of the operation that the port has not shown."""
     made: Sequence[records.AnyCall] = ()
     """The port's own calls with their effects, if the model has answered them."""
     ending: Sequence[str] = ()
@@ -269,7 +270,7 @@ def judged(
         except Diverged as at:
             reply = at
         else:
-            unchecked = below.notices.unchecked(performance.question.op, semantics) if semantics else ""
+            unchecked = below.notices.unchecked(performance.question.op, semantics) if semantics else ()
             return OperationJudgement(performance, reply, CaseResult.AGREES, unchecked=unchecked)
     if performance.asserts:
         return OperationJudgement(performance, reply, CaseResult.UNDEFINED)
@@ -282,7 +283,7 @@ def judged(
             reply.field,
             reply.expected,
             reply.got,
-            below.notices.shows_any,
+            below.notices.has_any,
             transcript=transcript,
         )
     return OperationJudgement(

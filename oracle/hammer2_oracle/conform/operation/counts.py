@@ -6,17 +6,10 @@ from typing import Final
 
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.checker import OperationJudgement
+from hammer2_oracle.conform.operation.notices import UNSHOWN
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, is_most, unless_accepted
-
-GAPS: Final = {
-    "the data at a flush": Gap.NO_FLUSHED_DATA,
-    "the returned error": Gap.NO_RETURNED_ERRORS,
-    "the next attempt after a failed read": Gap.NO_FAILED_READS,
-    "the order of marks and unlocks": Gap.NO_MARKS_AT_CALLS,
-}
-"""The name under which a user accepts each part that a port has not shown."""
 
 
 class OperationCounts:
@@ -26,15 +19,15 @@ class OperationCounts:
         self._is_declared = bool(port.operations)
         self.implemented: Final = port.implemented
         self.results: Final = {name: Counter[CaseResult]() for name in OPERATIONS}
-        self._unshown: Final[dict[str, set[str]]] = {}
+        self._unshown: Final[dict[Gap, set[str]]] = {}
         """The operations in which each kind of notice was missing."""
 
     def note(self, judgement: OperationJudgement) -> None:
         """Count a result."""
         if not judgement.performance.asserts:
             self.results[judgement.performance.question.op][judgement.standing] += 1
-            if judgement.unchecked and judgement.standing is CaseResult.AGREES:
-                self._unshown.setdefault(judgement.unchecked, set()).add(judgement.performance.question.op)
+            for gap in judgement.unchecked if judgement.standing is CaseResult.AGREES else ():
+                self._unshown.setdefault(gap, set()).add(judgement.performance.question.op)
 
     @property
     def unchecked(self) -> list[str]:
@@ -43,9 +36,8 @@ class OperationCounts:
 
     def restrictions(self, accepted: Collection[str]) -> Iterator[Restriction]:
         """Name the unchecked operations. A port that declares its operations must skip none of them."""
-        for part, names in self._unshown.items():
-            what = f"{part} was not checked in {', '.join(sorted(names))}"
-            yield unless_accepted(what, GAPS.get(part, Gap.NO_OTHER_NOTICES), accepted)
+        for gap, names in self._unshown.items():
+            yield unless_accepted(f"{UNSHOWN[gap]} was not checked in {', '.join(sorted(names))}", gap, accepted)
         skipped = [name for name in self.implemented if self.results[name][CaseResult.SKIPPED]]
         if self._is_declared and skipped:
             yield unless_accepted(f"declared operations were skipped: {', '.join(skipped)}", Gap.SKIPPED, accepted)

@@ -29,6 +29,7 @@ from hammer2_oracle.conform.port.messages import (
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged, RecordedWorld, blockref_record, number, pack
 from hammer2_oracle.operations.replay import Replay
+from hammer2_oracle.terminal.restrictions import Gap
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, OFF_MASK_RADIX, Error
 
@@ -43,6 +44,15 @@ RETURNS_AN_ERROR: Final = {
 """The operations that are void in C, each with the repair that gives it a result."""
 MARKING: Final = ("modify", "modify_ip", "modsync", "resize", "create", "rename", "delete")
 """The operations that mark nodes."""
+MARKS_AT_AN_UNLOCK: Final = "marks at the unlock of chains"
+"""The field that differs if a node is marked too late."""
+UNSHOWN: Final = {
+    Gap.NO_FLUSHED_DATA: "the data at a flush",
+    Gap.NO_RETURNED_ERRORS: "the returned error",
+    Gap.NO_FAILED_READS: "the next attempt after a failed read",
+    Gap.NO_MARKS_AT_CALLS: "the order of marks and unlocks",
+}
+"""What cannot be checked without each kind of message."""
 
 
 class LateMark(NamedTuple):
@@ -100,22 +110,17 @@ class Notices:
         """Whether the port has sent a notice."""
         return any(self.flushes) or self.returned is not None or bool(self.after_the_call)
 
-    @property
-    def shows_any(self) -> bool:
-        """Whether it has sent a notice, or shown its marks at an unlock."""
-        return self.has_any or any(marks is not UNSET for marks in self._marks_at_unlocks.values())
-
-    def unchecked(self, op: str, semantics: Semantics) -> str:
-        """Name the part of an operation that the port has not shown, if there is one."""
-        if None in self.flushes:
-            return "the data at a flush"
-        if self.returned is None and _returns_an_error(op, semantics):
-            return "the returned error"
-        if self._pending_offsets and semantics.valid_data:
-            return "the next attempt after a failed read"
-        if UNSET in self._marks_at_unlocks.values() and op in MARKING and semantics.marked_nodes:
-            return "the order of marks and unlocks"
-        return ""
+    def unchecked(self, op: str, semantics: Semantics) -> list[Gap]:
+        """Return the parts of an operation that the port has not shown."""
+        is_missing = {
+            Gap.NO_FLUSHED_DATA: None in self.flushes,
+            Gap.NO_RETURNED_ERRORS: self.returned is None and _returns_an_error(op, semantics),
+            Gap.NO_FAILED_READS: self._pending_offsets and semantics.valid_data,
+            Gap.NO_MARKS_AT_CALLS: UNSET in self._marks_at_unlocks.values()
+            and op in MARKING
+            and semantics.marked_nodes,
+        }
+        return [gap for gap in UNSHOWN if is_missing[gap]]
 
     def late_mark(self, question: OperationQuestion, done: Done) -> LateMark | None:
         """Find a member of an argument that was unlocked before its node was marked."""
@@ -137,7 +142,7 @@ class Notices:
         if case.asserts:
             return
         if late := self.late_mark(case.question, done):
-            raise Diverged(f"the marks at chain_unlock(chain {late.chain})", late.due, late.shown)
+            raise Diverged(f"{MARKS_AT_AN_UNLOCK}[{late.chain}]", late.due, late.shown)
         if not self.has_any:
             return
         expected = predicted(case, semantics)

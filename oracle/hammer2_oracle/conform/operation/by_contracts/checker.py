@@ -77,7 +77,7 @@ def _performed(
     standing = standings.get(type(reply), CaseResult.MISBEHAVED)
     unchecked = below.notices.unchecked(case.question.op, semantics)
     judgement = ContractJudgement(
-        case, reply, standing, has_notices=below.notices.shows_any, unchecked=unchecked, made=below.answered
+        case, reply, standing, has_notices=below.notices.has_any, unchecked=unchecked, made=below.answered
     )
     if below.broken:
         judgement = _failed(judgement, below.broken)
