@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 import click
 
 import hammer2_cluster.original.resolve
-from hammer2_oracle.conform.operation.counts import GAPS
+from hammer2_oracle.conform.operation.notices import UNSHOWN
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.terminal.restrictions import accept_words
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
@@ -72,7 +72,7 @@ def is_in_an_assertion(mutant: Mutant) -> bool:
 
 def status_of(port: list[str], directory: str) -> int:
     """Run the command as a user does."""
-    without_notices = accept_words(GAPS.values())
+    without_notices = accept_words(UNSHOWN)
     command = [sys.executable, "-m", "hammer2_oracle", "conform", *without_notices, "--", sys.executable, *port]
     return subprocess.run(command, cwd=directory, capture_output=True, check=False).returncode
 

@@ -171,7 +171,8 @@ def _run_case(divergence: AnyDivergence, examination: Examination) -> AnyJudgeme
             return judge_by_contracts(case, examination, divergence.judged_by)
         return judge_performance(case, examination, divergence.judged_by)
     if isinstance(divergence, RecoveryDivergence):
-        return judge_sequence(divergence.question.program, examination, divergence.operations)
+        sequence = divergence.question
+        return judge_sequence(sequence.program, examination, divergence.operations, sequence.groups)
     if isinstance(divergence, ScenarioDivergence):
         program = Program(divergence.question.scenario, tuple(divergence.question.steps))
         return judge_program(program, examination, Guarantees(divergence.strict, divergence.window))

@@ -70,15 +70,23 @@ def sequences(operations, nodes, runs=0):
         return first_failure(checks, port, operations, lambda _: None, lambda _: None), len(counted)
 
 
-def test_the_plain_port_has_the_same_states_over_the_pipe():
-    assert sequences(OPERATIONS, nodes=2, runs=3) == (None, 12 + 76 + 73 + 73 + 126 + 3)
+def states_in_python(nodes, runs=0):
+    counted = []
+    for campaign in planned(nodes, runs, 1, lambda: counted.append(1)):
+        campaign.check()
+    return len(counted)
+
+
+@pytest.mark.parametrize("nodes", [1, pytest.param(2, marks=long)])
+def test_the_plain_port_has_the_same_states_over_the_pipe(nodes):
+    assert sequences(OPERATIONS, nodes, runs=3) == (None, states_in_python(nodes, runs=3))
 
 
 @long
 def test_the_plain_port_passes_with_the_defaults():
     offer("port.resolve, perform=port.perform, recover=port.recover")
     report = conform()
-    assert (report["status"], report["restrictions"], states_of(report)) == (0, [], [360, 4210])
+    assert (report["status"], report["restrictions"], states_of(report)[-1]) == (0, [], 4210)
 
 
 @long
@@ -104,6 +112,22 @@ def test_a_report_names_the_first_effect_that_differs(name, cause):
     assert cause in divergence["lines"][-1]
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "slots"),
+    [
+        ("max(with_a_slot, pfs.nmasters)", "with_a_slot", 0),
+        pytest.param("max(with_a_slot, pfs.nmasters)", "pfs.nmasters", 1, marks=long),
+        pytest.param("slot in nodes_of(pfs, is_soft=True)", "pfs.types[slot] in SOFT", 1, marks=long),
+        pytest.param("|= nodes_of(pfs, is_soft)", "|= nodes_with(pfs, HARD + SOFT)", 1, marks=long),
+        pytest.param("(PfsType.SOFT_MASTER if is_soft else PfsType.MASTER,)", "(5, 6)", 1, marks=long),
+    ],
+)
+def test_a_search_finds_a_mistake_about_the_count_or_the_groups(old, new, slots):
+    edit("failures.py", old, new)
+    assert conform(f"--slots={slots}", "--examples=0")["status"] == 1
+    assert run("replay", "divergences", "--", *PORT).exit_code == 1
+
+
 def test_a_node_disconnects_in_the_middle_of_a_call():
     plant("flush-reads-the-marks-once")
     [divergence] = conform("--slots=1", "--examples=0")["divergences"]
@@ -114,7 +138,7 @@ def test_a_node_disconnects_in_the_middle_of_a_call():
 
 @pytest.mark.parametrize("operation", OPERATIONS)
 def test_a_correct_port_passes_with_any_one_operation(operation):
-    assert sequences([operation], nodes=1) == (None, 12)
+    assert sequences([operation], nodes=1)[0] is None
 
 
 def test_the_recovery_alone_can_be_tested_by_properties():
@@ -123,7 +147,7 @@ def test_the_recovery_alone_can_be_tested_by_properties():
 
 def test_an_offered_operation_is_used_even_below_one_of_the_plain_port():
     edit("locking.py", "    resolve(cluster)  # F10", "    cluster.error = 1  # F10")
-    assert sequences(["modify", "modsync"], nodes=1) == (None, 12)
+    assert sequences(["modify", "modsync"], nodes=1)[0] is None
     assert sequences(["lock"], nodes=1)[0].operations == ["lock"]
 
 

@@ -8,6 +8,7 @@ from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.port.examination import Examination, Failed, GivenUp
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.recovery.conversations import Abandoned, NoResult
+from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.conform.recovery.stand_ins import OPERATIONS, standing_in
 from hammer2_oracle.conform.recovery.transcript import compared, transcribe
 from hammer2_proofs.plain.sequences.program import Program
@@ -20,6 +21,7 @@ class RecoveryJudgement(NamedTuple):
     program: Program
     operations: Sequence[str]
     """Those that the port has performed itself."""
+    groups: Groups
     standing: CaseResult
     rule: str | None = None
     """The broken rule of the theorem."""
@@ -53,19 +55,21 @@ class RecoveryJudgement(NamedTuple):
         yield from (f"    {line}" for line in self.lines)
 
 
-def judge_sequence(program: Program, examination: Examination, operations: Collection[str]) -> RecoveryJudgement:
+def judge_sequence(
+    program: Program, examination: Examination, operations: Collection[str], groups: Groups
+) -> RecoveryJudgement:
     """Run a sequence, in which the port performs the recovery and these operations. Raise GivenUp."""
     own = [name for name in OPERATIONS if name in operations]
     try:
-        with standing_in(examination, own):
+        with standing_in(examination, own, groups):
             of_the_port = transcribe(program)
     except Abandoned as reason:
         raise GivenUp(str(reason)) from None
     error = of_the_port.error
     if error is None:
-        return RecoveryJudgement(program, own, CaseResult.AGREES)
-    lines = [*compared(of_the_port, transcribe(program))]
+        return RecoveryJudgement(program, own, groups, CaseResult.AGREES)
+    lines = [*compared(of_the_port, transcribe(program), groups)]
     if isinstance(error, NoResult):
         standing = CaseResult.FAILED if isinstance(error.reply, Failed) else CaseResult.MISBEHAVED
-        return RecoveryJudgement(program, own, standing, reply=error.reply, lines=lines)
-    return RecoveryJudgement(program, own, CaseResult.DIFFERS, rule_broken_by(error), lines=lines)
+        return RecoveryJudgement(program, own, groups, standing, reply=error.reply, lines=lines)
+    return RecoveryJudgement(program, own, groups, CaseResult.DIFFERS, rule_broken_by(error), lines=lines)

@@ -5,6 +5,7 @@ from typing import Annotated, Final, Self
 from msgspec import Meta
 
 from hammer2_oracle.conform.port.messages import Message, Node
+from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.plain.sequences.nodes import Fault
 from hammer2_proofs.plain.sequences.program import Program, Step
@@ -31,16 +32,17 @@ class SavedSequence(Message):
     file_type: Annotated[str, Meta(pattern="^(DATA|INODE)$")]
     nmasters: Annotated[int, Meta(ge=0, le=255, description="the stored count of masters")]
     steps: Annotated[list[SavedStep], Meta(max_length=10_000)]
+    groups: Groups = Groups.ONE
 
     @classmethod
-    def of(cls, program: Program) -> Self:
+    def of(cls, program: Program, groups: Groups) -> Self:
         """Convert a program."""
         roles, file_type, *count = program.start
         steps = [
             SavedStep(name, arguments, tuple((node, Fault(kind), chance) for node, kind, chance in faults))
             for name, arguments, faults in program.steps
         ]
-        return cls(roles, file_type, count[0] if count else roles.count("M"), steps)
+        return cls(roles, file_type, count[0] if count else roles.count("M"), steps, groups)
 
     @property
     def program(self) -> Program:

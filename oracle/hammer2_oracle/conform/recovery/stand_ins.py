@@ -11,9 +11,10 @@ from typing import Any, Final
 from unittest.mock import patch
 
 from hammer2_oracle.conform.port.examination import Examination
-from hammer2_oracle.conform.port.messages import DISK_CALLS, Answered, Recovering, RecoveryPfs, RecoveryQuestion
+from hammer2_oracle.conform.port.messages import DISK_CALLS, Answered, Recovering, RecoveryQuestion
 from hammer2_oracle.conform.recovery.conversations import Conversations, require
-from hammer2_oracle.conform.recovery.world import World, padded
+from hammer2_oracle.conform.recovery.groups import Groups, ShownPfs
+from hammer2_oracle.conform.recovery.world import World
 from hammer2_plain import failures, locking, lookups, writes
 from hammer2_plain.structures import Cluster, Pfs
 from hammer2_proofs.plain.sequences.nodes import Nodes
@@ -45,9 +46,9 @@ def replacing(functions: dict[Callable[..., object], Callable[..., object]]) -> 
 
 
 @contextmanager
-def standing_in(examination: Examination, operations: Collection[str]) -> Iterator[None]:
+def standing_in(examination: Examination, operations: Collection[str], groups: Groups) -> Iterator[None]:
     """Meanwhile, the port performs the recovery, and these operations."""
-    port = _Port(Conversations(examination))
+    port = _Port(Conversations(examination), groups)
     functions: dict[Callable[..., object], Callable[..., object]] = {
         OPERATIONS[name]: partial(port.operate, name) for name in OPERATIONS if name in operations
     }
@@ -60,7 +61,8 @@ def standing_in(examination: Examination, operations: Collection[str]) -> Iterat
 
 
 class _Port:
-    def __init__(self, conversations: Conversations) -> None:
+    def __init__(self, conversations: Conversations, groups: Groups) -> None:
+        self._groups = groups
         self._conversations = conversations
         self._disconnects: list[int] | None = None
         """The nodes that have gone during the port's present call. None while it makes no call."""
@@ -85,16 +87,17 @@ class _Port:
     def recover(self, op: Any, nodes: Nodes | None, pfs: Pfs, **arguments: int) -> int:  # noqa: ANN401 - a literal
         def perform(call: Any) -> dict[str, Any]:  # noqa: ANN401 - a DiskCall, whose unset fields are not read
             require(nodes, "disconnect must only mark the node, and call no disk")
-            require(max(call.slot, call.source or 0) < len(pfs.types), "a call must name a slot that has a node")
+            shown.require_own(call.f, max(call.slot, call.source or 0))
             return {"ret": getattr(nodes, call.f)(*[getattr(call, name) for name in DISK_CALLS[call.f]]) or 0}
 
         def answer(said: Recovering) -> dict[str, Any]:
-            pfs.behind = set(said.behind or ())
+            shown.note_marks(said.behind or ())
             return self._effects_of(partial(perform, said.call))
 
-        given = RecoveryPfs(padded(pfs.types, 0), pfs.nmasters, sorted(pfs.behind), pfs.tid)
-        result = self._conversations.result(RecoveryQuestion(op, arguments, given), answer)
-        pfs.behind, pfs.tid = set(result.behind), result.tid
+        shown = ShownPfs(pfs, self._groups)
+        result = self._conversations.result(RecoveryQuestion(op, arguments, shown.record()), answer)
+        shown.note_marks(result.behind)
+        pfs.tid = result.tid
         error: int = result.error
         return error
 

@@ -4,6 +4,7 @@ The theorem often fails some steps after the mistake. The first step in which th
 """
 
 import inspect
+import re
 from collections import Counter
 from collections.abc import Callable, Iterator
 from difflib import ndiff
@@ -11,6 +12,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from hammer2_oracle.conform.port.messages import DISK_CALLS
+from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.conform.recovery.stand_ins import replacing
 from hammer2_plain import failures, writes
 from hammer2_plain.structures import Chain
@@ -20,6 +22,17 @@ from hammer2_spec.vocabulary import BrefType, PfsType
 
 MAX_EVENTS: Final = 100
 """Those that are shown of one step. Only a loop has more."""
+CUT_SHORT: Final = "the sequence ends inside this call"
+LEGEND: Final = (
+    "A tid is written as epoch.count, and all start at 0.1. Contents are #1, #2 and so on.",
+    "A node is sound, and must be unmarked, until it misses a write or has a fault that can lose one. Its resync makes",
+    "it sound again. After a mount, only the masters with the newest root among those that promised are sound.",
+    "+ is only in this port's run, and - only in that of the plain port, which keeps every rule.",
+)
+SHOWN_AS: Final = {
+    Groups.BOTH: "The recovery also sees nodes of the other group in the next slots: two masters and a slave.",
+    Groups.SOFT_SLAVES: "The recovery sees a soft slave, which is a copy of the masters if there is no soft master.",
+}
 IN_WORDS: Final = {
     "look_up": "look up and lock the file",
     "lock_kept": "lock the cluster that was kept from the last lookup",
@@ -82,6 +95,9 @@ class _Recorder:
         self._depth += 1
         try:
             error = function(*arguments, **named)
+        except Exception:
+            self.events.append(CUT_SHORT)
+            raise
         finally:
             self._depth -= 1
         if self._depth == 0:
@@ -103,7 +119,7 @@ def transcribe(program: Program) -> Transcript:
                 continue
             recorder.events = []
             steps[position] = step, recorder.events
-            marks, tid = set(pfs.behind), pfs.tid
+            marks, tid = (set(), 0) if step.name == "restart" else (set(pfs.behind), pfs.tid)
             try:
                 run.take(step.name, *step.arguments, faults=step.faults)
             except Exception as error:  # noqa: BLE001 - the theorem fails with any exception
@@ -116,23 +132,26 @@ def transcribe(program: Program) -> Transcript:
     return Transcript(steps, run, None)
 
 
-def compared(of_the_port: Transcript, of_the_plain_port: Transcript) -> Iterator[str]:
+def compared(of_the_port: Transcript, of_the_plain_port: Transcript, groups: Groups) -> Iterator[str]:
     """Yield the lines of a report. Each step shows the differences between the two."""
     pfs = of_the_port.run.nodes.pfs
     roles = ", ".join(PfsType(role).name.lower() for role in pfs.types)
     file_type = "an inode" if of_the_port.run.nodes.file_type == BrefType.INODE else "a data block"
     yield f"nodes: {roles}; stored count of masters {pfs.nmasters}; the file is {file_type}"
-    yield "A tid is written as epoch.count, and all start at 0.1."
-    yield "+ is only in this port's run, and - only in that of the plain port, which keeps every rule."
+    if groups in SHOWN_AS:
+        yield SHOWN_AS[groups]
+    yield from LEGEND
     differences = []
     for number, (position, (step, events)) in enumerate(of_the_port.steps.items(), 1):
         yield f"{number}. {IN_WORDS.get(step.name, step.name).format(*step.arguments)}"
         _, others = of_the_plain_port.steps.get(position, (step, []))
         yield from (f"   {line}" for line in ndiff(others, events[:MAX_EVENTS]) if line[0] != "?")
-        if _effects(events) != _effects(others):
+        if CUT_SHORT not in events and _effects(events) != _effects(others):
             differences.append((number, _effects(events), _effects(others)))
     yield "It ends in this state:"
     yield from drawn(of_the_port.run.client)
+    if not any(CUT_SHORT in events for _, events in of_the_port.steps.values()):
+        yield from _wrong_marks(of_the_port.run)
     for number, own, plain in differences[:1]:
         yield f"The cause is probably in step {number}, the first with other effects than those of the plain port:"
         for who, only in (("this port", own - plain), ("the plain port", plain - own)):
@@ -140,6 +159,17 @@ def compared(of_the_port: Transcript, of_the_plain_port: Transcript) -> Iterator
                 yield f"  only {who}: {'; '.join(only)}"
 
 
+def _wrong_marks(run: Run) -> Iterator[str]:
+    for node in run.nodes.slots:
+        is_marked = node in run.nodes.pfs.behind
+        if is_marked == (node in run.client.sound):
+            yield f"Node {node} must be {'unmarked, but has a mark' if is_marked else 'marked, but is not'}."
+
+
 def _effects(events: list[str]) -> Counter[str]:
-    """Leave out the order, the reads and the faults, in which a correct port may differ too."""
-    return Counter(event for event in events if not event.startswith(("root_tid", "volume_tid", " ")))
+    """Leave out what may differ in a correct port too: the order, the reads, the faults and the source of a copy."""
+    return Counter(
+        re.sub(r"source \d, ", "", event)
+        for event in events
+        if not (event.startswith(("root_tid", "volume_tid", " ")) or event.endswith("= an error"))
+    )

@@ -38,9 +38,15 @@ class Scope(NamedTuple):
     clusters: tuple[str, ...]
     file_type: str = "DATA"
     faults_per_node: int = 1
+    nmasters: int | None = None
 
 
-SCOPES: Final = (Scope(("M", "MM", "SM", "sm", "mm"), "INODE", faults_per_node=99), Scope(("MMM",)))
+SCOPES: Final = (
+    Scope(("M", "MM", "SM", "sm", "mm"), "INODE", faults_per_node=99),
+    Scope(("M", "MM"), nmasters=3),
+    Scope(("MM",), nmasters=1),
+    Scope(("MMM",)),
+)
 DEEP_SCOPES: Final = (*SCOPES, Scope(("SMM", "smm", "mmm")), Scope(("MMM",), faults_per_node=2))
 
 
@@ -83,6 +89,7 @@ def run_search(
     clusters: tuple[str, ...],
     file_type: str = "DATA",
     faults_per_node: int = 1,
+    nmasters: int | None = None,
     count: Callable[[], None] = lambda: None,
 ) -> str:
     """Search some clusters to their fixed points, and call ``count`` for each state."""
@@ -91,8 +98,9 @@ def run_search(
     with patch.object(vote, "decide", inspect.unwrap(vote.decide)), cpu_limit(STEP_SECONDS):
         for roles in clusters:
             states = 0
-            for _ in Search(roles, file_type, faults_per_node).states():
+            for _ in Search(roles, file_type, faults_per_node, nmasters).states():
                 states += 1
                 count()
             counts.append(f"{states:,} states of {roles}")
-    return f"Searched in every order: {', '.join(counts)}, in {time.process_time() - started:.0f} CPU-seconds"
+    stored = "" if nmasters is None else f" with a stored count of {nmasters}"
+    return f"Searched in every order: {', '.join(counts)}{stored}, in {time.process_time() - started:.0f} CPU-seconds"

@@ -185,6 +185,7 @@ class Client:
         self.sound = newest - nodes.having(Fault.RESTAMP, Fault.RESTAMP_REPLY)
         # A node that disconnects during a mount has no write to lose, so the port may leave it marked or not.
         self.sound -= nodes.having(Fault.DISCONNECT) & nodes.pfs.behind
+        assert error or are_enough, "a mount needs a majority by the stored and the real count, or all soft masters"
         assert (error == 0) == bool(self.sound), "a mount must succeed exactly if it leaves a newest voter sound"
 
         for node in sorted(self.sound):
