@@ -102,7 +102,6 @@ def test_the_defaults_find_each_wrong_recovery_that_the_search_refutes(name):
     ("name", "cause"),
     [
         ("marked-nodes-are-flushed", "only this port: sync(slot 0"),
-        ("mount-leaves-the-old-chains", "only the plain port: retire(slot 0)"),
         ("a-disconnect-does-not-mark", "only the plain port: the marks become [0]"),
     ],
 )
@@ -126,6 +125,19 @@ def test_a_search_finds_a_mistake_about_the_count_or_the_groups(old, new, slots)
     edit("failures.py", old, new)
     assert conform(f"--slots={slots}", "--examples=0")["status"] == 1
     assert run("replay", "divergences", "--", *PORT).exit_code == 1
+
+
+def test_a_node_is_unmarked_only_after_its_old_chains_are_retired():
+    plant("mount-leaves-the-old-chains")
+    [divergence] = conform(*ONE_NODE)["divergences"]
+    assert "retired" in divergence["rule"]
+
+
+@long
+def test_a_failure_of_the_machine_is_shrunk_to_the_nodes_that_it_needs():
+    plant("resync-tries-one-source")
+    [divergence] = conform("--slots=0")["divergences"]
+    assert len(divergence["question"]["roles"]) == 3
 
 
 def test_a_node_disconnects_in_the_middle_of_a_call():

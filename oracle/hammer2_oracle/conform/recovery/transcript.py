@@ -136,6 +136,8 @@ def compared(of_the_port: Transcript, of_the_plain_port: Transcript, groups: Gro
     """Yield the lines of a report. Each step shows the differences between the two."""
     pfs = of_the_port.run.nodes.pfs
     roles = ", ".join(PfsType(role).name.lower() for role in pfs.types)
+    if groups is Groups.SOFT_SLAVES:
+        roles = roles.replace("slave", "soft_slave")
     file_type = "an inode" if of_the_port.run.nodes.file_type == BrefType.INODE else "a data block"
     yield f"nodes: {roles}; stored count of masters {pfs.nmasters}; the file is {file_type}"
     if groups in SHOWN_AS:
@@ -167,9 +169,9 @@ def _wrong_marks(run: Run) -> Iterator[str]:
 
 
 def _effects(events: list[str]) -> Counter[str]:
-    """Leave out what may differ in a correct port too: the order, the reads, the faults and the source of a copy."""
+    """Leave out what a correct port may vary: the order, reads, faults, retirements and the source of a copy."""
     return Counter(
         re.sub(r"source \d, ", "", event)
         for event in events
-        if not (event.startswith(("root_tid", "volume_tid", " ")) or event.endswith("= an error"))
+        if not (event.startswith(("root_tid", "volume_tid", "retire", " ")) or event.endswith("= an error"))
     )

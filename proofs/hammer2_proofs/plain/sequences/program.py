@@ -18,6 +18,8 @@ FAILING_WHILE_DOWN: Final = (
     *(Fault.LOAD, Fault.MODIFY, Fault.FLUSH, Fault.COPY),
     *(Fault.REMOUNT, Fault.PROMISE, Fault.RESTAMP),
 )
+ON_A_NODE: Final = ("resync", "disconnect", "stop", "revive", "scramble", "raise_epoch")
+"""The steps whose first argument is a node."""
 
 STEP_SECONDS: Final = 5
 """The CPU time for one step, which takes milliseconds unless it has an endless loop."""
@@ -143,13 +145,37 @@ class Program(NamedTuple):
         return run, None
 
     def simpler(self) -> Iterator["Program"]:
-        """Yield the program with fewer steps, or with one fault less."""
+        """Yield the program with fewer steps, with one node or one fault less, or with the right count of masters."""
         for steps in without_blocks(self.steps):
             yield self._replace(steps=steps)
+        for node in range(len(self.start[0])):
+            yield from self._without(node)
+        if len(self.start) > 2:
+            yield self._replace(start=self.start[:2])
         for position, step in enumerate(self.steps):
             for faults in without_blocks(step.faults):
                 steps = (*self.steps[:position], step._replace(faults=faults), *self.steps[position + 1 :])
                 yield self._replace(steps=steps)
+
+    def _without(self, node: int) -> Iterator["Program"]:
+        """Yield the program without a node, unless that is the last master."""
+
+        def renumbered(other: int) -> int:
+            return other - 1 if other > node else other
+
+        roles, *rest = self.start
+        fewer = roles[:node] + roles[node + 1 :]
+        if len(rest) == 2 and roles[node] == "M":
+            rest[1] = max(0, rest[1] - 1)
+        steps = []
+        for name, arguments, faults in self.steps:
+            kept = tuple((renumbered(other), kind, chance) for other, kind, chance in faults if other != node)
+            if name not in ON_A_NODE:
+                steps.append(Step(name, arguments, kept))
+            elif arguments[0] != node:
+                steps.append(Step(name, (renumbered(arguments[0]), *arguments[1:]), kept))
+        if "m" in fewer.lower():
+            yield Program((fewer, *rest), tuple(steps))
 
     def __str__(self) -> str:
         named = zip(("", "file_type=", "nmasters="), self.start, strict=False)
