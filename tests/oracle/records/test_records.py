@@ -338,7 +338,7 @@ def test_the_published_schema_is_current_and_strict(name: str) -> None:
     assert (ROOT / "docs" / "reference" / f"{name}.schema.json").read_text() == text_of(name)
     schema = json.loads(text_of(name))
     jsonschema.Draft202012Validator.check_schema(schema)
-    objects = [one for one in schema["$defs"].values() if one["type"] == "object"]
+    objects = [one for one in schema["$defs"].values() if "enum" not in one and one["type"] == "object"]
     assert objects
     assert [one["title"] for one in objects if one["additionalProperties"] is not False] == []
     assert [one["title"] for one in objects if "required" not in one and one["properties"] == {}] == []
