@@ -94,7 +94,8 @@ def test_the_plain_port_passes_with_the_defaults():
 def test_the_defaults_find_each_wrong_recovery_that_the_search_refutes(name):
     plant(name)
     [divergence] = conform()["divergences"]
-    assert (divergence["standing"], divergence["stable"]) == ("differs", True)
+    crashes = name == "a-minority-mounts"  # it looks for the newest of no voters
+    assert (divergence["standing"], divergence["stable"]) == ("misbehaved" if crashes else "differs", True)
     assert len(divergence["question"]["steps"]) <= 15
 
 

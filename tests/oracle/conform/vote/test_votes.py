@@ -140,7 +140,7 @@ def test_the_one_node_profile_accepts_the_bsd_form_and_finds_its_bugs():
 @pytest.mark.parametrize(("profile", "edits"), [("cluster", []), ("one-node", [(ENTRY, ENTRY + ONE_NODE)])])
 def test_the_c_table_runs_without_python(decision, profile, edits):
     assert run("vectors", "--decision", decision, "--profile", profile, "--out", ".").exit_code == 0
-    assert run("check", f"{decision}.jsonl").exit_code == 0
+    assert run("check", "--semantics", "upstream", f"{decision}.jsonl").exit_code == 0
     table = [('"check_vectors.h"', f'"{decision}_vectors.h"'), ("test_check(check)", f"test_{decision}({decision})")]
     for changes, status in ((edits, 0), ([SIGNED], 1)):
         build(*table, *changes, flags=["-DVECTORS"])
