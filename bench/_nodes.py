@@ -11,13 +11,15 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import hammer2_cluster
+from hammer2_cluster.store.network.address import KEYS
 
 
 class NodeProcess:
     """One ``node serve``, which keeps its address across restarts."""
 
-    def __init__(self, image: Path, *options: str) -> None:
-        self._command = [sys.executable, "-m", "hammer2_oracle", "node", "serve", str(image), *options]
+    def __init__(self, image: Path) -> None:
+        self._command = [sys.executable, "-m", "hammer2_oracle", "node", "serve", str(image)]
+        self.keys = image.parent / KEYS
         self.address = "127.0.0.1:0"
         self.start()
 
@@ -34,15 +36,15 @@ class NodeProcess:
 
 
 @contextmanager
-def served(directory: Path, size: int = 64 << 20, keys: Path | None = None) -> Iterator[list[NodeProcess]]:
+def served(directory: Path, size: int = 64 << 20) -> Iterator[list[NodeProcess]]:
     """Create a store of three masters, and serve and attach each."""
     hammer2_cluster.create(directory, size=size).close()
     with ExitStack() as stack:
         nodes = []
         for n in range(3):
-            nodes.append(NodeProcess(directory / f"{n}.img", *(("--keys", str(keys)) if keys else ())))
+            nodes.append(NodeProcess(directory / f"{n}.img"))
             stack.callback(nodes[n].kill)
-            hammer2_cluster.attach(directory, n, nodes[n].address, keys=keys)
+            hammer2_cluster.attach(directory, n, nodes[n].address)
         yield nodes
 
 

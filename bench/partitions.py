@@ -47,7 +47,7 @@ class Client:
         self._command = [sys.executable, "-m", "bench._workload", str(directory), *options]
         self.proxies = [Proxy(node.address) for node in nodes]
         for n, proxy in enumerate(self.proxies):
-            hammer2_cluster.attach(directory, n, proxy.address)
+            hammer2_cluster.attach(directory, n, proxy.address, keys=nodes[n].keys)
         self._start()
 
     def _start(self) -> None:

@@ -73,7 +73,7 @@ def figures() -> Iterator[Figure]:
         near, far = Path(name) / "near", Path(name) / "far"
         for number, node in enumerate(stack.enter_context(served(near))):
             proxy = stack.enter_context(closing(Proxy(node.address)))
-            hammer2_cluster.attach(far, number, proxy.address)
+            hammer2_cluster.attach(far, number, proxy.address, keys=node.keys)
             proxy.delay = ROUND_TRIP_SECONDS
         # Neither client has a healer, whose requests would be counted.
         writer = stack.enter_context(hammer2_cluster.open(near, auto_resync=False))

@@ -13,7 +13,7 @@ from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.media import Devices, Opened
 from hammer2_cluster.store.network import sockets
-from hammer2_cluster.store.network.address import Address, load_keys
+from hammer2_cluster.store.network.address import Address, keys_beside, load_keys
 from hammer2_cluster.store.network.node import ServedNode
 from hammer2_cluster.store.network.remote import RemoteNode
 from tests.support.clock_kit import CLOCK
@@ -27,7 +27,7 @@ def serving(image, keys=None, at=LOOPBACK):
     """Serve an image from a thread, and yield its address."""
     address, stop = Future(), threading.Event()
     with closing(ServedNode(FileDevice(image))) as node:
-        arguments = node, at, load_keys(keys, "node", LOOPBACK), address.set_result, len, stop.is_set
+        arguments = node, at, load_keys(keys or keys_beside(image), "node"), address.set_result, len, stop.is_set
         (thread := threading.Thread(target=sockets.serve, args=arguments)).start()
         try:
             yield str(address.result(60))

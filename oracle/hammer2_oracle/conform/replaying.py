@@ -30,7 +30,7 @@ from hammer2_oracle.conform.output.divergence import (
     VoteDivergence,
 )
 from hammer2_oracle.conform.output.report import AnyJudgement
-from hammer2_oracle.conform.port.examination import Examination, Skipped
+from hammer2_oracle.conform.port.examination import Examination, GivenUp, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.recovery.judgement import RecoveryJudgement, judge_sequence
 from hammer2_oracle.conform.resolve.properties import PropertyJudge, Violating
@@ -75,16 +75,19 @@ class Replayed(NamedTuple):
 
 
 def replay(found: Iterator[tuple[Path, Stored]], command: Sequence[str], timeout: float) -> Iterator[Replayed]:
-    """Replay each divergence in a fresh process. Raise ProtocolError if the implementation does not start.
+    """Replay each divergence in a fresh process of ``command``. Raise ProtocolError if that does not start.
 
-    An empty ``command`` selects the implementation in which each divergence was found.
+    The command that a file names is never run, because the file may come from anyone.
     """
     for path, divergence in found:
-        with closing(Examination(command or divergence.implementation, timeout)) as examination:
-            if isinstance(divergence, VoteDivergence):
-                yield Replayed(path, divergence, *_replay_vote(divergence, examination))
-            else:
-                yield Replayed(path, divergence, *_replay_divergence(divergence, examination))
+        with closing(Examination(command, timeout)) as examination:
+            try:
+                if isinstance(divergence, VoteDivergence):
+                    yield Replayed(path, divergence, *_replay_vote(divergence, examination))
+                else:
+                    yield Replayed(path, divergence, *_replay_divergence(divergence, examination))
+            except GivenUp as reason:
+                yield Replayed(path, divergence, ReplayOutcome.OPEN, None, str(reason))
 
 
 def _replay_vote(

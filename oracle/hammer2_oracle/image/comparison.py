@@ -69,6 +69,8 @@ class Comparison:
     """By the index of the image: the partitions that were read, and the damage to their disks."""
     warnings: list[str] = field(default_factory=list)
     """Faults of a replica that change no file, and therefore do not count as disagreement."""
+    may_be_outdated: bool = False
+    """Whether an image was read under an older header that was not chosen, because a newer one may be damaged."""
 
     @property
     def unnoticed(self) -> list[int]:
@@ -78,16 +80,17 @@ class Comparison:
 
     @property
     def agree(self) -> bool | None:
-        """Whether the replicas agree; None if the run was interrupted before it found a difference."""
+        """Whether the replicas agree; None if there is no difference, but the run was interrupted or may be outdated."""
         if self.differences or self.cluster.problems:
             return False
-        return None if self.interrupted else True
+        return None if self.interrupted or self.may_be_outdated else True
 
 
 def compare(images: Sequence[Image], pfs: str | None = None, nmasters: int | None = None) -> Comparison:
     """Compare a PFS across its 2 to 8 members. Ctrl-C returns the differences so far. Raise ImageError."""
     result = Comparison(cluster := membership(images, pfs, nmasters))
     result.locations = {index: image.locations for index, image in enumerate(images)}
+    result.may_be_outdated = any(image.volume.may_be_outdated for image in images)
     try:
         for path, copies in _merged([images[index] for index in cluster.images], cluster.members):
             result.paths += 1

@@ -13,33 +13,32 @@ import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryFile
 from typing import IO, Final
 
 from hammer2_cluster.core.streams import write_all
-from hammer2_cluster.storage.device.file import copy_access, sync_directory, sync_file
+from hammer2_cluster.storage.device.file import PRIVATE_FILE, copy_access, sync_directory, sync_file
 
 _DESCRIPTOR: Final = re.compile(r"(?:/dev|/proc/(?P<process>[0-9]+)(?:/task/[0-9]+)?)/fd/(?P<number>[0-9]{1,9})")
-MARKUP_START: Final = b"<"
-JSON_START: Final = b"{"
 _MAX_LINKS: Final = 40
 _CANNOT_SYNC: Final = {errno.EINVAL, errno.ENOTSUP, errno.EACCES}
 """The filesystem has no sync, or the directory cannot be read."""
 
 
 @contextmanager
-def output(path: Path) -> Iterator[IO[bytes]]:
+def output(path: Path, mode: int = 0o666) -> Iterator[IO[bytes]]:
     """Open an unbuffered output, for ``write_all``. It is synced at the end. Raise OSError, which names it.
 
     A file is replaced completely or not at all, and keeps its mode and the symbolic links to it. Anything else is
-    written in place.
+    written in place. A new file gets ``mode``, less the umask.
     """
     with _naming(path):
         target = _follow_links(path)
         descriptor = _open_in_place(target)
         if descriptor is None:
-            with _replacement(target) as file:
+            with _replacement(target, mode) as file:
                 yield file
         else:
             with open(descriptor, "wb", buffering=0) as file:  # noqa: PTH123 - a descriptor
@@ -97,17 +96,14 @@ def _naming(path: Path) -> Iterator[None]:
         raise OSError(error.errno, error.strerror, str(path)) from None
 
 
-def empty_earlier_report(path: Path | None, start: bytes) -> None:
-    """Empty the report of an earlier run, so that it cannot pass for that of a run which ends without writing one.
-
-    A file that does not begin with ``start`` is left alone, because its name may have been given by mistake.
-    """
-    with suppress(OSError):  # writing the new report will fail too, and say why
-        if path and path.is_file():
-            with path.open("rb") as file:
-                is_report = file.read(len(start)) == start
-            if is_report:
-                write_whole(path, b"")
+def overwritten_start(path: Path, limit: int) -> bytes:
+    """Return the first bytes that an ``output`` would destroy. A pipe or a descriptor has none. Raise OSError."""
+    with _naming(path):
+        target = _follow_links(path)
+        if _DESCRIPTOR.fullmatch(str(target)) or not (target.is_file() or target.is_block_device()):
+            return b""
+        with target.open("rb") as file:
+            return file.read(limit)
 
 
 def files_below(directory: Path) -> list[Path]:
@@ -150,11 +146,12 @@ def _open_in_place(target: Path) -> int | None:
 
 
 @contextmanager
-def _replacement(target: Path) -> Iterator[IO[bytes]]:
+def _replacement(target: Path, mode: int) -> Iterator[IO[bytes]]:
     unfinished = target.with_name(f".{os.getpid()}.{threading.get_native_id()}.unfinished")
     try:
         unfinished.unlink(missing_ok=True)  # a killed process may have had the same number
-        with unfinished.open("xb", buffering=0) as file:
+        first_mode = PRIVATE_FILE if target.exists() else mode  # nobody may open it before it has the target's mode
+        with open(unfinished, "xb", buffering=0, opener=partial(os.open, mode=first_mode)) as file:
             with suppress(FileNotFoundError):
                 copy_access(target.stat(), file.fileno())
             yield file

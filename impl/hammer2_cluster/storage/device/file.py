@@ -23,6 +23,9 @@ from hammer2_cluster.storage.device.device import (
     check_size,
 )
 
+PRIVATE_FILE: Final = 0o600
+PRIVATE_DIRECTORY: Final = 0o700
+"""The modes of whatever a store creates. Its images hold the files unencrypted."""
 _NO_ROOM: Final = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG}
 _SHORTAGES: Final = {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.ENOLCK}
 _NOT_ALLOWED: Final = {errno.EPERM, errno.EINVAL, errno.ENOTSUP}
@@ -51,6 +54,11 @@ def read_small_file(path: Path, limit: int) -> bytes:
         if is_shortage(error):
             raise ShortageError(f"{path}: {error.strerror}") from None
         raise
+
+
+def open_private(path: str | Path, flags: int) -> int:
+    """An ``opener`` for ``open``: only its owner can use a new file. Raises OSError."""
+    return os.open(path, flags, PRIVATE_FILE)
 
 
 def sync_file(file: int, *, data_only: bool = False) -> None:
@@ -88,6 +96,14 @@ def copy_access(model: os.stat_result, file: int, also: int = 0) -> None:
     except ordinary(OSError) as error:
         if error.errno not in _NOT_ALLOWED:
             raise
+
+
+def share_like_nodes(directory: Path, file: int) -> None:
+    """Open a private file to those who may use the images or node files in a directory. Raises OSError."""
+    for path in sorted((*directory.glob("[0-7].img"), *directory.glob("[0-7].node"))):
+        if path.is_file():
+            copy_access(path.stat(), file, PRIVATE_FILE)
+            return
 
 
 class FileDevice:
@@ -135,11 +151,12 @@ class FileDevice:
         """Create and open a sparse file of ``size`` bytes. Raises DeviceError if it exists or cannot be created.
 
         like: an image whose mode and owner the file gets. If it is missing, another image beside it serves.
+            Without any, the file is private.
         """
         check_size(size)
         try:
             model = None if like is None else _status_of_image(like)
-            file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600 if model else 0o666)
+            file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, PRIVATE_FILE)
         except ordinary(OSError) as error:
             raise DeviceError(f"{path}: {error.strerror}") from None
         try:

@@ -1,18 +1,26 @@
-"""Addresses, and the keys that any address beyond loopback needs."""
+"""Addresses, and the keys that every connection needs."""
 
 import os
 import re
 import socket
 import struct
-from ipaddress import ip_address
+import tempfile
 from pathlib import Path
 from typing import Final, Literal, NamedTuple
 
 from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.core.text import utf8
-from hammer2_cluster.storage.device.file import read_small_file, sync_directory, sync_file
+from hammer2_cluster.storage.device.file import (
+    PRIVATE_DIRECTORY,
+    open_private,
+    read_small_file,
+    sync_directory,
+    sync_file,
+)
 
 Role = Literal["node", "client"]
+KEYS: Final = "keys"
+"""The default directory of the keys: beside a served image, and in a client's store."""
 _ADDRESS: Final = re.compile(r"(?:\[([0-9A-Fa-f:.]+)\]:|([A-Za-z0-9_][A-Za-z0-9._-]{0,252}):|:?)([0-9]{1,5})")
 _KEY: Final = re.compile(rb"[0-9a-zA-Z.\-:+=^!/*?&<>()\[\]{}@%$#]{40}")
 
@@ -34,14 +42,6 @@ class Address(NamedTuple):
 
     def __str__(self) -> str:
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
-
-    @property
-    def is_loopback(self) -> bool:
-        """Whether only this machine can reach it. A host name could resolve to anything."""
-        try:
-            return ip_address(self.host).is_loopback
-        except ordinary(ValueError):
-            return False
 
     def resolved(self) -> "Address":
         """Return the address with a numeric host, which is IPv4 if the name has both kinds. Raises ValueError."""
@@ -72,25 +72,48 @@ def make_keys(directory: Path) -> None:
         for role in ("node", "client")
         for part, key in zip(("public", "secret"), zmq.curve_keypair(), strict=True)
     }
-    directory.mkdir(0o700, parents=True, exist_ok=True)
+    directory.mkdir(PRIVATE_DIRECTORY, parents=True, exist_ok=True)
     if taken := [path for path in keys if os.path.lexists(path)]:
         raise FileExistsError(0, "exists already; choose another directory", str(taken[0]))
     for path, key in keys.items():
-        with open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        with open(path, "xb", opener=open_private) as file:
             file.write(key + b"\n")
             file.flush()
             sync_file(file.fileno())
     sync_directory(directory)
 
 
-def load_keys(directory: Path | None, role: Role, address: Address) -> Keys | None:
-    """Return the keys of one side, or None for loopback without keys. Raises ValueError, ShortageError."""
-    if directory is None:
-        if not address.is_loopback:
-            raise ValueError(
-                f"{address} is not a loopback address; make keys with 'node keys DIR', and pass --keys DIR"
-            )
-        return None
+def keys_beside(image: Path) -> Path:
+    """Return the default directory of a served image's keys, and make them if there are none. Raises ValueError."""
+    directory = image.parent / KEYS
+    try:
+        if not os.path.lexists(directory):
+            _make_keys_atomically(directory)
+        owners = {directory.lstat().st_uid, directory.stat().st_uid}
+        trusted = {0, os.geteuid(), image.stat().st_uid}
+    except ordinary(OSError) as error:
+        raise ValueError(
+            f"{directory}: {error.strerror}; make keys with 'node keys DIR', and pass --keys DIR"
+        ) from None
+    if not owners <= trusted:  # in a directory such as /tmp, anyone could have put them there
+        raise ValueError(f"{directory}: belongs to another user; name the keys to trust with --keys DIR")
+    return directory
+
+
+def _make_keys_atomically(directory: Path) -> None:
+    """Nodes that start together must all get the same keys, so the first complete set wins."""
+    with tempfile.TemporaryDirectory(prefix=f".{KEYS}-", dir=directory.parent) as scratch:
+        make_keys(made := Path(scratch, KEYS))
+        try:
+            made.rename(directory)
+        except ordinary(OSError):
+            if not directory.is_dir():
+                raise
+    sync_directory(directory.parent)
+
+
+def load_keys(directory: Path, role: Role) -> Keys:
+    """Return the keys of one side. Raises ValueError, ShortageError."""
     import zmq  # noqa: PLC0415 - local stores do not need it
 
     public, secret, _ = paths = key_files(directory, role)
@@ -119,7 +142,8 @@ def _key(path: Path) -> bytes:
     try:
         key = utf8(read_small_file(path, 100)).strip()
     except ordinary(OSError) as error:
-        raise ValueError(f"{path}: {error.strerror}") from None
+        remedy = "copy the nodes' keys there, or name their directory with --keys DIR"
+        raise ValueError(f"{path}: {error.strerror}; {remedy}") from None
     except ordinary(UnicodeDecodeError):
         key = b""
     if not _is_key(key):

@@ -1,4 +1,4 @@
-"""The ZeroMQ transport, with CURVE authentication and encryption where there are keys."""
+"""The ZeroMQ transport, with CURVE authentication and encryption."""
 
 import os
 import threading
@@ -35,18 +35,15 @@ _CONTEXTS: "Final[dict[int, zmq.Context[zmq.Socket[bytes]]]]" = {}
 """The links' context, by process. A program may end ZeroMQ's global one, and a forked child cannot use its parent's."""
 
 
-def _socket(
-    context: "zmq.Context[zmq.Socket[bytes]]", kind: int, address: Address, keys: Keys | None
-) -> "zmq.Socket[bytes]":
+def _socket(context: "zmq.Context[zmq.Socket[bytes]]", kind: int, address: Address, keys: Keys) -> "zmq.Socket[bytes]":
     socket = context.socket(kind)
     socket.linger = 0
     socket.maxmsgsize = MAX_FRAME_BYTES
     socket.ipv6 = ":" in address.host
     socket.sndhwm = socket.rcvhwm = _QUEUED_MESSAGES
     socket.tcp_keepalive = 1
-    if keys is not None:
-        socket.curve_publickey = keys.public
-        socket.curve_secretkey = keys.secret
+    socket.curve_publickey = keys.public
+    socket.curve_secretkey = keys.secret
     return socket
 
 
@@ -96,7 +93,7 @@ class SocketLink:
     even if the link is dropped, and ZeroMQ does not reconnect by itself, because each attempt would queue more events.
     """
 
-    def __init__(self, address: Address, keys: Keys | None = None, silent_seconds: float = 10) -> None:
+    def __init__(self, address: Address, keys: Keys, silent_seconds: float = 10) -> None:
         """Prepare a link to the node at an address. It fails if the node's process is silent for so many seconds.
 
         ZeroMQ answers heartbeats in a thread of its own, so a node that waits for a sync is not silent.
@@ -144,8 +141,7 @@ class SocketLink:
             socket.reconnect_ivl = _RECONNECT_MILLISECONDS
             socket.heartbeat_ivl = self._silent_ms // 4 + 1
             socket.heartbeat_timeout = self._silent_ms + 1
-            if self._keys is not None:
-                socket.curve_serverkey = self._keys.peer
+            socket.curve_serverkey = self._keys.peer
             self._has_connected = self._has_shaken_hands = False
             self._poller = zmq.Poller()
             self._poller.register(socket, zmq.POLLIN)
@@ -221,7 +217,7 @@ class SocketLink:
 def serve(
     node: ServedNode,
     address: Address,
-    keys: Keys | None,
+    keys: Keys,
     listening: Callable[[Address], None],
     log: Callable[[str], None],
     is_stopped: Callable[[], bool] = never,
@@ -239,10 +235,9 @@ def serve(
         monitor = socket.get_monitor_socket(_HANDSHAKE_FAILED)
         stack.callback(socket.disable_monitor)
         try:
-            if keys is not None:
-                gate.bind("inproc://zeromq.zap.01")
-                socket.curve_server = True
-                socket.zap_domain = b"hammer2"
+            gate.bind("inproc://zeromq.zap.01")
+            socket.curve_server = True
+            socket.zap_domain = b"hammer2"
             socket.bind(f"tcp://{numeric}")
         except zmq.ZMQError as error:
             raise DisconnectedError(f"cannot listen on {address}: {zmq.strerror(error.errno or 0)}") from None
@@ -252,7 +247,7 @@ def serve(
             poller.register(source, zmq.POLLIN)
         while not is_stopped():
             ready = dict(poller.poll(200))
-            if gate in ready and keys is not None:
+            if gate in ready:
                 _authenticate(gate, keys)
             if monitor in ready:
                 monitor.recv_multipart()

@@ -15,7 +15,8 @@ from pathlib import Path
 import click
 
 from hammer2_cluster.decisions import SYNC, Decision
-from hammer2_oracle.terminal.files import MARKUP_START, empty_earlier_report, require_writable
+from hammer2_oracle.terminal.earlier_outputs import Output, clear_reports
+from hammer2_oracle.terminal.files import require_writable
 from hammer2_oracle.terminal.options import (
     SECONDS,
     Repairs,
@@ -137,7 +138,7 @@ def check(  # noqa: PLR0913 - one for each option
         return _check_results(files, decision, max_divergences, records, as_json, accept)
     if html and html.exists() and any(Path(file).exists() and html.samefile(file) for file in files):
         raise click.UsageError(f"--html would overwrite the input {html}; choose another name")
-    empty_earlier_report(html, MARKUP_START)
+    clear_reports((html, Output.TIMELINE))
     if html and vectors:
         raise click.UsageError("--html draws histories: expected FILE... instead of --vectors")
     require_writable(html, receipt if vectors else None)

@@ -16,6 +16,7 @@ import click
 
 from hammer2_cluster.core.program import pasted
 from hammer2_oracle.cli.reports import exploration as exploration_report
+from hammer2_oracle.terminal.earlier_outputs import Output, require_replaceable
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.files import require_writable, write_whole
 from hammer2_oracle.terminal.options import complain, json_option
@@ -98,6 +99,7 @@ def explore(model: str, **options: Any) -> None:  # noqa: ANN401  # click's own 
         raise click.UsageError("--scheduler uses every Dask worker: leave out --workers and --progress-property")
     try:
         require_writable(options["itf"])
+        require_replaceable(options["itf"], Output.COUNTEREXAMPLE)
     except OSError as error:  # programs also invoke this command without the group that reports such errors
         raise click.UsageError(f"{error.filename}: {error.strerror}") from None
     try:

@@ -2,7 +2,7 @@
 
 These are disks in DragonFly's format, not the images of ``store``. ``hammer2_oracle.image`` reads them, and
 ``reports.image`` formats the results. The exit status tells damage in an image from a file that cannot be used at all.
-Reading a block with an unknown check method makes an otherwise good result undecided.
+A block with an unknown check method makes an otherwise good result undecided, and so does a tree that may be outdated.
 """
 
 import json
@@ -111,9 +111,16 @@ def _warn_of_damage(opened: "Image") -> None:
 
 
 def _status(images: Sequence["Image"], failed: bool, interrupted: bool = False) -> ExitStatus:
+    outdated = [image.volume for image in images if image.volume.may_be_outdated]
+    for volume in outdated:
+        if volume.current:
+            complain(
+                f"{volume.name}: its newest state may be lost; accept this one with --header {volume.current.copy}"
+            )
     if failed:
         return ExitStatus.DIFFER
-    return ExitStatus.UNDECIDED if interrupted or any(image.volume.unverified for image in images) else ExitStatus.AGREE
+    is_doubtful = interrupted or outdated or any(image.volume.unverified for image in images)
+    return ExitStatus.UNDECIDED if is_doubtful else ExitStatus.AGREE
 
 
 def _finish(

@@ -11,10 +11,6 @@ from hammer2_proofs.support.status import ExitStatus
 
 FIRST_PORT: Final = 7400
 
-keys_option = click.option(
-    "--keys", type=click.Path(path_type=Path), metavar="DIR", help="Keys from 'node keys'; required beyond loopback."
-)
-
 
 @click.group
 def node() -> None:
@@ -28,26 +24,31 @@ def node() -> None:
     metavar="HOST:PORT",
     help=f"The address; port 0 picks a free one.  [default: 127.0.0.1, port {FIRST_PORT} plus the node's number]",
 )
-@keys_option
+@click.option(
+    "--keys",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="The keys that clients need.  [default: keys beside IMAGE, made if missing]",
+)
 def serve(image: Path, listen: str | None, keys: Path | None) -> ExitStatus:
     """Serve an image from 'store init' until Ctrl-C. Prints the address, and logs faults on standard error."""
     from hammer2_cluster.storage.device.device import DeviceError
     from hammer2_cluster.storage.device.file import FileDevice
     from hammer2_cluster.storage.tree.volume_header import BadVolumeError
     from hammer2_cluster.store.network import sockets
-    from hammer2_cluster.store.network.address import Address, load_keys
+    from hammer2_cluster.store.network.address import Address, keys_beside, load_keys
     from hammer2_cluster.store.network.node import ServedNode
     from hammer2_oracle.cli.store.log import logged
 
     try:
         address = Address.parse(str(FIRST_PORT) if listen is None else listen)
-        own_keys = load_keys(keys, "node", address)
         with (
             closing(FileDevice(image)) as device,
             closing(ServedNode(device)) as served,
             logged() as log,
             suppress(KeyboardInterrupt),
         ):
+            own_keys = load_keys(keys or keys_beside(image), "node")
             if listen is None:
                 address = address._replace(port=FIRST_PORT + served.number)
 

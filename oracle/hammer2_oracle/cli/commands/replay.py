@@ -11,7 +11,7 @@ from hammer2_proofs.support.status import ExitStatus
 
 @click.command("replay", context_settings={"ignore_unknown_options": True})
 @click.argument("place", metavar="FILE|DIR", type=click.Path(path_type=Path, exists=True))
-@click.argument("command", metavar="[-- COMMAND...]", nargs=-1, type=click.UNPROCESSED)
+@click.argument("command", metavar="-- COMMAND...", nargs=-1, type=click.UNPROCESSED)
 @timeout_option
 @accept_option(Gap.SKIPPED, text="Pass although DIR also holds a history, which cannot be replayed.")
 @json_option
@@ -20,7 +20,7 @@ def replay(
 ) -> ExitStatus:
     """Rerun the divergences that `conform` saved in FILE, or in DIR and below it, to test a fix.
 
-    COMMAND defaults to the implementation in which each divergence was found. For the history of a concurrent test,
+    COMMAND starts the port; the command that a file names is never run. For the history of a concurrent test,
     this prints the commands that check it and rerun the test.
     """
     from hammer2_oracle.cli.reports.replay import run

@@ -10,15 +10,16 @@ import shlex
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Final
 
 import click
 import msgspec
 
-from hammer2_cluster.core.program import NAME, from_here, pasted
+from hammer2_cluster.core.program import NAME, from_here, pasted, quoted
 from hammer2_oracle.conform.cluster import saved_history
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement
 from hammer2_oracle.conform.operation.checker import OperationJudgement
-from hammer2_oracle.conform.output.divergence import read, saved_in
+from hammer2_oracle.conform.output.divergence import Stored, read, replay_command, saved_in
 from hammer2_oracle.conform.output.report import AnyJudgement, drawn
 from hammer2_oracle.conform.port.implementation import ProtocolError
 from hammer2_oracle.conform.port.messages import Answer
@@ -40,6 +41,8 @@ from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_oracle.vote.records import output_of
 from hammer2_proofs.support.status import ExitStatus, worst
 
+_SHOWN_CHARACTERS: Final = 200
+
 
 def run(
     place: Path,
@@ -57,14 +60,14 @@ def run(
             if not (place.is_dir() and saved_in(place)):
                 return ExitStatus.BAD_INPUT
         found = list(read(place))
-        for path, divergence in () if command else found:
-            if not divergence.implementation:
-                raise click.ClickException(f"{path} was found by prove; name the port to run with -- COMMAND")
+        if not command:
+            click.echo(escaped(f"{NAME}: {_what_to_type(place, found)}"), err=True)
+            return ExitStatus.BAD_INPUT
         replayed = list(replay(iter(found), command, timeout))
     except Unreadable as unreadable:
         raise click.ClickException(str(unreadable)) from None
     except ProtocolError as misbehaved:
-        raise click.ClickException(f"{shlex.join(command) or place}: {misbehaved}") from None
+        raise click.ClickException(f"{shlex.join(command)}: {misbehaved}") from None
     not_replayed = "the saved history of a failed concurrent test was not replayed"
     restrictions = [unless_accepted(not_replayed, Gap.SKIPPED, accept)] if history else []
     restrictions += misplaced
@@ -72,9 +75,7 @@ def run(
     restrictions += dict.fromkeys(Restriction(case.why) for case in fixed if case.why)
     status = restricted(worst(*(replayed_case.fate.status for replayed_case in replayed)), restrictions)
     options = [] if timeout == 10.0 else ["--timeout", f"{timeout:g}"]
-    reproduce = pasted(
-        "replay", *options, *accept_words(accept), from_here(str(place)), *(["--", *command] if command else [])
-    )
+    reproduce = pasted("replay", *options, *accept_words(accept), from_here(str(place)), "--", *command)
     if as_json:
         click.echo(
             json.dumps(
@@ -84,6 +85,13 @@ def run(
     else:
         _show(replayed, status, restrictions, reproduce)
     return status
+
+
+def _what_to_type(place: Path, found: Sequence[tuple[Path, Stored]]) -> str:
+    """Ask for the port's command. The saved one is a stranger's text, so it stays outside the line to paste."""
+    line = f"name the port to run: {replay_command(place)}"
+    saved = next((divergence.implementation for _, divergence in found if divergence.implementation), None)
+    return f"{line}  # not run, but saved as {quoted(escaped(' '.join(saved))[:_SHOWN_CHARACTERS])}" if saved else line
 
 
 def _show(
@@ -111,7 +119,7 @@ def _as_json(
     counts = Counter(replayed_case.fate for replayed_case in replayed)
     return {
         "command": "replay",
-        "implementation": [*command] or None,
+        "implementation": [*command],
         **{outcome.name.lower(): counts[outcome] for outcome in ReplayOutcome},
         "divergences": [
             {

@@ -1,7 +1,7 @@
 """``hammer2-cluster store fsck``: check each node, then compare the nodes.
 
 Check codes show only that a disk is consistent in itself. The comparison also finds nodes that hold different files
-under the same tid, which the vote cannot see. Nothing is repaired. An unreadable block is recorded in a note, so that
+under the same tid, which the vote cannot see, and nodes that hold two histories. Nothing is repaired. An unreadable block is recorded in a note, so that
 ``status`` shows it until a resync has checked the node.
 """
 
@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core import timing
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks.comparison import Difference, differences, files_on
@@ -18,6 +19,7 @@ from hammer2_cluster.storage.device.frozen_queue import lost_views
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.fsck import Kind, damaged_headers, fsck, used_bytes
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
+from hammer2_cluster.store.api.monitoring.health import look_at
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.monitoring.roles import away_members
 from hammer2_cluster.store.api.opening import inspected
@@ -25,6 +27,7 @@ from hammer2_cluster.store.api.storage import notes
 from hammer2_oracle.cli.store.directory import Counter, byte_progress, media_in, name_in_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
+from hammer2_spec.original.semantics import Semantics
 
 UNREADABLE_KINDS: Final = {Kind.UNREADABLE, Kind.CHECK, Kind.BAD_TABLE}
 
@@ -52,6 +55,11 @@ async def _check(node: int, device: Device, confirmed: int, counter: Counter) ->
         counter.advance(progress.bytes - done)
         done = progress.bytes
     return Checked(node, blocks, problems, await damaged_headers(device)), unreadable
+
+
+def two_histories(directory: Path, semantics: Semantics) -> str:
+    """Return the evidence that an image was restored and then written to, as ``status`` finds it. Raises StoreError."""
+    return look_at(media_in(directory, must_write=False), semantics, pause=timing.COMMIT_SECONDS).status.conflict
 
 
 def check_nodes(directory: Path) -> tuple[list[Checked], list[Difference]]:
@@ -92,7 +100,7 @@ def _format_nodes(nodes: Sequence[int]) -> str:
     return f"{noun} {', '.join(map(str, nodes))}"
 
 
-def show(nodes: list[Checked], differing: list[Difference]) -> None:
+def show(nodes: list[Checked], differing: list[Difference], conflict: str) -> None:
     """Print the results as text."""
     screen = Screen()
     for node, blocks, problems, damaged in nodes:
@@ -106,3 +114,5 @@ def show(nodes: list[Checked], differing: list[Difference]) -> None:
         where = "; ".join(_format_nodes(group) for group in found.groups)
         version = f"{shown(found.of.label)}, tid {found.of.mirror_tid}"
         screen.line(f"{version}: {shown(found.name)} is not the same on {where}")
+    if conflict:
+        screen.line(conflict)

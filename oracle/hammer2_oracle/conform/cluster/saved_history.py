@@ -18,6 +18,7 @@ from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.history import History
 from hammer2_oracle.history.reading import is_history
 from hammer2_oracle.records.reading import DOCUMENT_LIMIT, Lines, read_exactly
+from hammer2_oracle.terminal.earlier_outputs import Output, require_replaceable
 from hammer2_oracle.terminal.files import files_below, write_whole
 
 HISTORY_FILE: Final = "history.jsonl"
@@ -34,6 +35,13 @@ class Rerun(NamedTuple):
     def command(self) -> str:
         """The command line, quoted for a shell."""
         return pasted("conform", *self.options, "--", *self.implementation)
+
+
+def require_place(directory: Path) -> None:
+    """Raise OSError if ``save`` would overwrite a file that it has not written."""
+    rerun = (directory / HISTORY_FILE).with_suffix(RERUN_SUFFIX)
+    for path in (directory / HISTORY_FILE, rerun):
+        require_replaceable(path, Output.RERUN, witness=rerun)
 
 
 def save(history: History, rerun: Rerun, directory: Path) -> Path:

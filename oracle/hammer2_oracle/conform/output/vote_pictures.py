@@ -6,8 +6,7 @@ the port's answers. The ``profile`` says which answers are right for this kind o
 
 from pathlib import Path
 
-from hammer2_cluster.core.program import from_here, pasted
-from hammer2_oracle.conform.output.divergence import VoteDivergence
+from hammer2_oracle.conform.output.divergence import VoteDivergence, replay_command
 from hammer2_oracle.conform.output.pictures import Picture, Step, Value
 from hammer2_oracle.vote.explanation import command_line, quorum_in_words, shown, statement
 from hammer2_oracle.vote.timeline import timeline
@@ -37,7 +36,10 @@ def picture(divergence: VoteDivergence, path: str) -> Picture:
         columns = [f"{type_name(slot.type)} {i}" for i, slot in enumerate(case.slots)]
         steps = _of_a_call(case, got)
     rules = [statement(case, divergence.violates)] if divergence.violates else []
-    commands = [command_line(case, profile.repairs), *([pasted("replay", from_here(path))] if path else [])]
+    commands = [
+        command_line(case, profile.repairs),
+        *([replay_command(path, divergence.implementation)] if path else []),
+    ]
     title = f"{decision_of(case)}, {quorum_in_words(case, profile.repairs)}"
     return Picture(title, Path(path).name, divergence.detail or "", columns, steps, values, rules, [], commands)
 

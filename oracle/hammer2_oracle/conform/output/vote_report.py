@@ -12,9 +12,8 @@ from typing import Any
 
 import msgspec
 
-from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE, VERDICTS
-from hammer2_oracle.conform.output.divergence import VoteDivergence
+from hammer2_oracle.conform.output.divergence import VoteDivergence, replay_command
 from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison
 from hammer2_oracle.conform.port.examination import Examination, GivenUp
 from hammer2_oracle.conform.port.messages import Introduction
@@ -63,7 +62,7 @@ def results(
     compared = [report for report in reports if not report.properties or report.matches is not None]
     notes = dict.fromkeys(comparison(port, describe(report.profile.repairs), report.matches) for report in compared)
     semantics = " and ".join(dict.fromkeys(describe(report.profile.repairs) for report in reports))
-    commands = [f"Test a fix with: {pasted('replay', from_here(str(path.parent)))}" for path in kept[:1]]
+    commands = [f"Test a fix with: {replay_command(path.parent, divergences[0].implementation)}" for path in kept[:1]]
     hints = _hints(reports)
     return Results(
         port, semantics, parts, rows, [*notes, *hints], commands=[*hints, *commands], restrictions=restrictions

@@ -173,6 +173,9 @@ def _again(command: str, tally: Tally, seconds: float) -> str:
         return CHANGED
     match [word.split("=", 1) for word in words]:
         case [["-m"], ["pytest"], *_]:
+            if foreign := pytest_rounds.foreign(words[2:], tally.campaign.arguments):
+                print(escaped(f"  it is repeated only if you pass these arguments yourself: {shlex.join(foreign)}"))
+                return UNFINISHED
             result = pytest_rounds.again(words[2:], tally.campaign, seconds)
             tally.campaign.failing += [command] * (result == FAILS)
             return result

@@ -33,6 +33,7 @@ GRACE_SECONDS = 8
 
 INTERRUPTED: Final = re.compile(r"!+ KeyboardInterrupt !+|\S+:\d+: KeyboardInterrupt|\(to show a full traceback .*")
 """Lines that pytest prints when it is interrupted."""
+_HARMLESS_OPTION: Final = re.compile(r"-[kmq]|-n\d*|--hypothesis-(seed|profile)=[\w-]+")
 
 
 def command_for(seed: int, arguments: Sequence[str]) -> list[str]:
@@ -133,6 +134,22 @@ def again(arguments: Sequence[str], campaign: Campaign, seconds: float) -> str:
     if ending.replayed:
         return UNCONFIRMED
     return UNFINISHED if ending.status is None else CHANGED
+
+
+def foreign(saved: Sequence[str], typed: Sequence[str]) -> list[str]:
+    """Return the saved arguments that could make pytest run anything but the project's tests and those typed now."""
+
+    def file_of(argument: str) -> Path:
+        return Path(os.path.realpath(re.split(r"::|\[", argument)[0]))
+
+    trusted = [paths.ROOT / "tests", *(file_of(word) for word in typed if not word.startswith("-"))]
+
+    def is_harmless(argument: str) -> bool:
+        if argument.startswith(("-", "@")) or "\0" in argument:
+            return argument in typed or bool(_HARMLESS_OPTION.fullmatch(argument))
+        return not os.path.lexists(file := file_of(argument)) or any(map(file.is_relative_to, trusted))
+
+    return [argument for argument in saved if not is_harmless(argument)]
 
 
 def relocated(argument: str) -> str:

@@ -10,9 +10,11 @@ from unittest.mock import patch
 import pytest
 import zmq
 
-from hammer2_cluster.store.network.address import Address
+from hammer2_cluster.store.network.address import Address, Keys
 from hammer2_cluster.store.network.sockets import SocketLink
 from tests.support.waiting import wait_until
+
+KEYS = Keys(*zmq.curve_keypair(), zmq.curve_keypair()[0])
 
 
 @pytest.fixture
@@ -23,7 +25,7 @@ def listener():
 
 def test_an_idle_link_does_not_reconnect(listener):
     """Each attempt would queue events that nothing reads. The queue of a dead node's link is full in two minutes."""
-    with closing(SocketLink(Address(*listener.getsockname()))) as link:
+    with closing(SocketLink(Address(*listener.getsockname()), KEYS)) as link:
         link.send(b"request")
         listener.accept()[0].close()
         waiting, _, _ = select.select([listener], [], [], 0.6)  # by default, ZeroMQ tries again within 0.2 s
@@ -32,7 +34,7 @@ def test_an_idle_link_does_not_reconnect(listener):
 
 @pytest.mark.parametrize("after_an_interrupted_close", [False, True])
 def test_a_dropped_link_is_closed(listener, after_an_interrupted_close):
-    link = SocketLink(Address(*listener.getsockname()))
+    link = SocketLink(Address(*listener.getsockname()), KEYS)
     link.send(b"request")
     sockets = link._sockets  # noqa: SLF001 - keeps ZeroMQ's own finalizers, which run in any order, from closing them
     if after_an_interrupted_close:
@@ -46,7 +48,7 @@ def test_a_dropped_link_is_closed(listener, after_an_interrupted_close):
 
 def test_a_link_does_not_use_the_global_context(listener):
     """A program may end that context, which waits for all of its sockets."""
-    with closing(SocketLink(Address(*listener.getsockname()))) as link:
+    with closing(SocketLink(Address(*listener.getsockname()), KEYS)) as link:
         link.send(b"request")
         ending = threading.Thread(target=zmq.Context.instance().term, daemon=True)
         ending.start()

@@ -8,16 +8,19 @@ import signal
 import socket
 import subprocess
 from contextlib import ExitStack, closing, suppress
+from pathlib import Path
 
 import msgspec
 import pytest
+import zmq
 from click.testing import CliRunner
+from zmq.utils.monitor import recv_monitor_message
 
 import hammer2_cluster as h2
 from bench import partitions
 from hammer2_cluster.storage.device.device import DisconnectedError
 from hammer2_cluster.store.network import messages, sockets
-from hammer2_cluster.store.network.address import Address, load_keys, make_keys
+from hammer2_cluster.store.network.address import Address, keys_beside, load_keys, make_keys
 from hammer2_oracle.cli import main
 from tests.support.network_kit import serving
 from tests.support.paths import ROOT
@@ -36,7 +39,14 @@ def test_every_command_works_on_a_store_with_local_and_remote_nodes(store, tmp_p
     with ExitStack() as stack:
         for n in (1, 2):
             (store / f"{n}.img").rename(tmp_path / f"{n}.img")
-            good("attach", store, str(n), stack.enter_context(serving(tmp_path / f"{n}.img")))
+            good(
+                "attach",
+                store,
+                str(n),
+                stack.enter_context(serving(tmp_path / f"{n}.img")),
+                "--keys",
+                tmp_path / "keys",
+            )
         good("put", store, "-", "a", stdin=b"x" * 100_000)
         good("snapshot", store, "monday")
         good("fail", store, "1", "--how", "write")
@@ -90,7 +100,7 @@ def test_only_a_client_with_the_right_keys_is_served(store, tmp_path):
         make_keys(tmp_path / name)
     (tmp_path / "stolen" / "node.public").write_bytes((tmp_path / "right" / "node.public").read_bytes())
     with serving(store / "0.img", tmp_path / "right") as address:
-        for keys in ((), ("--keys", tmp_path / "wrong"), ("--keys", tmp_path / "stolen")):
+        for keys in (("--keys", tmp_path / "wrong"), ("--keys", tmp_path / "stolen")):
             assert "same keys" in refused("attach", store, "0", address, *keys)
         good("attach", store, "0", address, "--keys", tmp_path / "right")
         good("status", store, "--check")
@@ -99,8 +109,11 @@ def test_only_a_client_with_the_right_keys_is_served(store, tmp_path):
 
 def test_a_node_refuses_strangers_and_bad_messages_and_keeps_serving(store, tmp_path):
     good("init", tmp_path / "other", "--size", "1M")
-    with serving(store / "0.img") as address, closing(sockets.SocketLink(Address.parse(address))) as link:
-        assert "belongs to cluster" in refused("attach", tmp_path / "other", "0", address)
+    with (
+        serving(store / "0.img") as address,
+        closing(sockets.SocketLink(Address.parse(address), load_keys(store / "keys", "client"))) as link,
+    ):
+        assert "belongs to cluster" in refused("attach", tmp_path / "other", "0", address, "--keys", store / "keys")
         assert "serves node 0, not node 1" in refused("attach", store, "1", address)
         for frame, cause in ((b"\xc1", "malformed"), (bytes(messages.MAX_MESSAGE_BYTES + 1), "the limit is")):
             link.send(frame)
@@ -136,12 +149,39 @@ def test_bad_input_gets_one_line(store, monkeypatch, arguments, cause):
     assert cause in result.stderr
 
 
-@pytest.mark.parametrize("text", ["0.0.0.0:1", "[::]:1", "192.0.2.1:1", "node.invalid:1"])
-def test_any_address_beyond_loopback_needs_keys(text):
-    for role in ("node", "client"):
-        with pytest.raises(ValueError, match="node keys"):
-            load_keys(None, role, Address.parse(text))
-    assert all(Address.parse(address).is_loopback for address in ("1", ":1", "localhost:1", "[::1]:1"))
+def test_nodes_that_start_together_get_the_same_keys(store, monkeypatch):
+    def make_after_another_node(directory):
+        make_keys(store / "keys")
+        theirs.append(load_keys(store / "keys", "node"))
+        make_keys(directory)
+
+    theirs = []
+    monkeypatch.setattr("hammer2_cluster.store.network.address.make_keys", make_after_another_node)
+    assert [load_keys(keys_beside(store / "0.img"), "node")] == theirs
+    assert sorted(path.name for path in store.iterdir()) == ["0.img", "1.img", "2.img", "keys"]
+
+
+def test_keys_that_another_user_has_put_beside_the_image_are_not_trusted(store, monkeypatch):
+    make_keys(store / "keys")
+    lstat = Path.lstat
+    monkeypatch.setattr(
+        Path, "lstat", lambda path: os.stat_result([*lstat(path)[:4], os.geteuid() + 1, *lstat(path)[5:]])
+    )
+    with pytest.raises(ValueError, match="another user"):
+        keys_beside(store / "0.img")
+
+
+def test_a_node_on_loopback_serves_no_client_without_its_keys(store, tmp_path):
+    with serving(store / "0.img") as address:
+        assert "--keys" in refused("attach", tmp_path / "other", "0", address)
+        with zmq.Context() as context, context.socket(zmq.DEALER) as plain, plain.get_monitor_socket() as monitor:
+            plain.linger = 0
+            plain.connect(f"tcp://{address}")
+            while (event := recv_monitor_message(monitor)["event"]) != zmq.EVENT_DISCONNECTED:
+                assert event != zmq.EVENT_HANDSHAKE_SUCCEEDED
+            plain.disable_monitor()
+        shutil.copytree(store / "keys", tmp_path / "other" / "keys")
+        good("attach", tmp_path / "other", "0", address)
 
 
 def test_a_damaged_node_file_costs_only_its_node(store):
@@ -236,7 +276,7 @@ def test_damage_is_reported_to_every_client_until_a_repair_even_after_a_restart(
             for n in range(3):
                 address = stack.enter_context(serving(store / f"{n}.img"))
                 for client in ("one", "monitor"):
-                    good("attach", tmp_path / client, str(n), address)
+                    good("attach", tmp_path / client, str(n), address, "--keys", store / "keys")
             if round_ == 0:
                 assert run("fsck", tmp_path / "one").exit_code == 1
             assert "not what was written" in h2.status(tmp_path / "monitor").nodes[1].problem
@@ -287,5 +327,5 @@ def test_watch_heals_a_local_store_without_keeping_it_locked_and_ends_on_sigterm
 def test_the_node_command_makes_keys_that_load(tmp_path):
     result = CliRunner().invoke(main, ["node", "keys", str(tmp_path / "keys")])
     assert result.exit_code == 0, result.output
-    node, client = (load_keys(tmp_path / "keys", role, Address("node_0", 0)) for role in ("node", "client"))
+    node, client = (load_keys(tmp_path / "keys", role) for role in ("node", "client"))
     assert node.public != client.public

@@ -11,7 +11,7 @@ from hammer2_cluster.core.outcomes import Fatal
 from hammer2_cluster.replication.errors import StoreError
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.storage.device.device import BusyError, DeviceError
-from hammer2_cluster.storage.device.file import FileDevice, real_path, sync_directory
+from hammer2_cluster.storage.device.file import PRIVATE_DIRECTORY, FileDevice, real_path, sync_directory
 from hammer2_cluster.storage.tree.images import unique_id
 from hammer2_cluster.store.api.storage.addresses import NODE_FILE
 from hammer2_spec.original.semantics import Semantics
@@ -53,7 +53,7 @@ def initialize(
     new_parents = [parent for parent in real_path(directory).parents if not parent.exists()]
     made: list[FileDevice] = []
     try:
-        directory.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(PRIVATE_DIRECTORY, parents=True, exist_ok=True)
         _remove_unfinished_images(directory, warn)
         made.extend(FileDevice.make(directory / f"{slot}.img{UNFINISHED}", size) for slot in range(len(types)))
         Store.make(made, types, unique_id, semantics=semantics).close()
