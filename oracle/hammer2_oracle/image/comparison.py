@@ -80,7 +80,7 @@ class Comparison:
 
     @property
     def agree(self) -> bool | None:
-        """Whether the replicas agree; None if there is no difference, but the run was interrupted or may be outdated."""
+        """Whether the replicas agree; None if an interrupted or outdated comparison found no difference."""
         if self.differences or self.cluster.problems:
             return False
         return None if self.interrupted or self.may_be_outdated else True

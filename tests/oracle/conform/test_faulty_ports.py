@@ -46,7 +46,7 @@ def test_an_argument_that_is_not_utf8_is_stored_and_replayed():
     assert result.stdout.endswith(" $'caf\\351'\n")
     path, divergence = next(read(Path("divergences")))
     assert divergence.implementation[-1] == latin
-    assert CliRunner().invoke(main, ["replay", str(path)]).exit_code == 1
+    assert CliRunner().invoke(main, ["replay", str(path), "--", *divergence.implementation]).exit_code == 1
 
 
 @pytest.mark.slow

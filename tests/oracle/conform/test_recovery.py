@@ -1,6 +1,8 @@
 """conform takes a port through the sequences of the plain port's theorem."""
 
 import json
+import re
+import shlex
 import sys
 from contextlib import closing
 from pathlib import Path
@@ -180,6 +182,8 @@ def test_a_failure_is_in_every_report_and_is_replayed_until_it_is_fixed():
     assert rule in Path("h.html").read_text()
     assert rule in [each.message for suite in JUnitXml.fromfile("j.xml") for case in suite for each in case.result]
     assert run("replay", "divergences", "--", *PORT).exit_code == 1
+    [printed] = re.findall(r" replay (divergences.*)", result.stdout)
+    assert run("replay", *shlex.split(printed)).exit_code == 1
 
     Path("hammer2_plain/failures.py").write_text(right)
     assert run("replay", "divergences", "--", *PORT).exit_code == 0
@@ -223,6 +227,14 @@ def test_a_port_that_skips_the_sequences_does_not_pass():
     offer("port.resolve, perform=perform, operations=['lock'], recover=port.recover", code)
     report = conform(*ONE_NODE, "--programs=1", "--accept=skipped")
     assert (report["status"], "later" in report["stopped"]) == (3, True)
+
+
+def test_a_replay_on_a_port_that_skips_the_sequence_is_undecided():
+    plant("marked-nodes-are-flushed")
+    assert conform(*ONE_NODE)["status"] == 1
+    offer("port.resolve, recover=recover", "def recover(*_):\n    raise NotImplementedError('later')")
+    result = run("replay", "divergences", "--", *PORT)
+    assert (result.exit_code, "later" in result.stdout) == (3, True)
 
 
 def test_operations_without_the_recovery_keep_their_verdict_and_the_last_line_says_so():

@@ -77,7 +77,7 @@ def test_a_violation_fails_until_the_port_repairs_it_in_its_own_way(bug, violate
     assert report["properties"][violated] != HOLDS
     assert "--properties-only" in report["reproduce"]
     saved = str(min(Path("divergences").iterdir()))
-    assert run("replay", saved).exit_code == ExitStatus.DIFFER
+    assert run("replay", saved, *port(**bug)).exit_code == ExitStatus.DIFFER
     assert run("replay", saved, *port(focus="equals[-1]")).exit_code == ExitStatus.AGREE
 
 

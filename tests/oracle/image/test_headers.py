@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from hammer2_oracle.image import Image
 from tests.oracle.image.test_disks import BIG_LOG, digest
 from tests.support.image_kit import Disk, Sample, number, run
 
@@ -68,3 +69,16 @@ def test_an_older_tree_that_shares_the_damage_or_is_empty_is_not_offered(tmp_pat
     sample.header = 2 * ZONE
     sample.edit_header(0x78, number(99))
     assert checked(sample)["intact_header"] is None
+
+
+@pytest.mark.parametrize("command", ["info", "ls", "cat", "compare"])
+def test_an_older_tree_passes_only_if_it_was_chosen(command, tmp_path):
+    disk = Disk("snap", tmp_path)
+    with Image(disk.path) as image:
+        newest, older, *_ = image.volume.members[0].valid
+    disk.write(newest.copy * ZONE, BLANK)
+    entries = json.loads(run("ls", disk.path, "-R", "--json").stdout)["entries"]
+    file = next(entry["path"] for entry in entries if entry["type"] == "file")
+    rest = {"cat": [file], "compare": [disk.path, "--accept=same-image"]}.get(command, [])
+    assert run(command, disk.path, *rest).exit_code == 3
+    assert run(command, disk.path, *rest, f"--header={older.copy}").exit_code == 0

@@ -1,8 +1,8 @@
 """``hammer2-cluster store fsck``: check each node, then compare the nodes.
 
 Check codes show only that a disk is consistent in itself. The comparison also finds nodes that hold different files
-under the same tid, which the vote cannot see, and nodes that hold two histories. Nothing is repaired. An unreadable block is recorded in a note, so that
-``status`` shows it until a resync has checked the node.
+under the same tid, which the vote cannot see, and nodes that hold two histories. Nothing is repaired. An unreadable
+block is recorded in a note, so that ``status`` shows it until a resync has checked the node.
 """
 
 from collections.abc import Sequence

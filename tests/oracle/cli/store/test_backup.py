@@ -1,22 +1,26 @@
 """The recipes of the page on backups, as they are printed there, beside a writer."""
 
 import itertools
+import json
 import os
 import re
 import runpy
+import shutil
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from random import Random
 
 import pytest
 
 import hammer2_cluster as h2
+from hammer2_cluster.store.network.faults import Faults
 from tests.support.marks import needs_seek_hole
 from tests.support.network_kit import serving
 from tests.support.paths import ROOT
-from tests.support.store_command_kit import COMMAND
+from tests.support.store_command_kit import COMMAND, good, run
 
 PAGE = (ROOT / "docs" / "how-to" / "back-up-a-store.md").read_text()
 [SCRIPT] = re.findall(r"(?s)```python\n(.*?)```", PAGE)
@@ -179,3 +183,68 @@ def test_a_restore_from_a_soft_master_includes_its_pending_writes(store, tmp_pat
     h2.create(tmp_path / "restored", size=4 << 20).close()
     runpy.run_path(str(store.parent / "copy_store.py"))["main"](tmp_path / "laptop" / "1.img", tmp_path / "restored")
     assert version_in(tmp_path / "restored") == 1
+
+
+def test_the_images_of_a_store_with_attached_nodes_are_not_copied(store, tmp_path):
+    (store / "1.node").touch()
+    with shell(f"{COPY_IMAGES.strip()}; test $? = 1", tmp_path):
+        pass
+    assert not (tmp_path / "images").exists()
+
+
+@pytest.mark.parametrize("finder", ["attach", "put", "detach"])
+def test_an_image_whose_copy_is_served_is_set_aside_whole(tmp_path, finder):
+    store = tmp_path / "store"
+    good("init", store, "--masters", "1", "--size", "1M")
+    original = (store / "0.img").read_bytes()
+    (store / "0.img.leftover").write_bytes(b"a user's file")
+    (store / "0.img").rename(tmp_path / "0.img")
+    with serving(tmp_path / "0.img") as address:
+        attach = ("0", address, "--keys", tmp_path / "keys")
+        good("attach", store, *attach)
+        (store / "0.img").write_bytes(original)
+        assert run(finder, store, *{"attach": attach, "put": ("-", "a"), "detach": ("0",)}[finder]).exit_code == 0
+    images = {path.name: path.read_bytes() for path in store.glob("0.img*")}
+    assert images == {"0.img.leftover": b"a user's file", "0.img.leftover+": original}
+
+
+@pytest.mark.parametrize("has_locks", [True, False])
+def test_a_served_image_keeps_its_name(tmp_path, monkeypatch, has_locks):
+    good("init", tmp_path, "--masters", "1", "--size", "1M")
+    if not has_locks:
+        monkeypatch.setattr("fcntl.flock", lambda *_: None)
+    with serving(tmp_path / "0.img") as address:
+        good("attach", tmp_path, "0", address)
+        good("put", tmp_path, "-", "a", stdin=b"x")
+    good("detach", tmp_path, "0")
+    assert good("get", tmp_path, "a") == b"x"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_two_histories", [False, True])
+def test_fsck_tells_a_second_history_from_a_node_that_lags(store, tmp_path, has_two_histories):
+    shutil.copytree(store, other := tmp_path / "other")
+    for name in ("a", "b"):
+        good("put", store, "-", name, stdin=b"first history")
+    if has_two_histories:
+        good("put", other, "-", "c", stdin=b"second history")
+    shutil.copy(other / "2.img", store)
+    assert run("fsck", store).exit_code == int(has_two_histories)
+    assert bool(json.loads(run("fsck", store, "--json").stdout)["conflict"]) == has_two_histories
+
+
+@pytest.mark.slow
+def test_stores_and_their_copies_are_private_whatever_the_umask(tmp_path, request):
+    request.addfinalizer(partial(os.umask, os.umask(0)))
+    good("init", store := tmp_path / "store", "--size", "1M")
+    good("put", store, "-", "a", stdin=b"secret")
+    good("replace", store, "2")
+    good("get", store, "a", tmp_path / "got")
+    run("rescue", store, "0", "a", tmp_path / "rescued")
+    with shell(COPY_IMAGES, tmp_path):
+        pass
+    with serving(store / "0.img") as address:
+        good("attach", tmp_path / "client", "0", address, "--keys", store / "keys")
+    Faults(store / "0.img").note_damage("a block is unreadable")
+    assert {"got", "rescued", "images", "0.node", "0.img.damage"} <= {path.name for path in tmp_path.rglob("*")}
+    assert [path for path in tmp_path.rglob("*") if path.stat().st_mode & 0o077] == []

@@ -93,14 +93,14 @@ def test_legal_timeouts_pass_by_default_and_fail_the_strict_profile(behaviour):
 def test_the_default_profile_detects_unsafe_clusters(bug):
     report, (safety, _) = conform("--recovery-window 0.1", [sys.executable, str(PORTS / "small_cluster.py"), bug])
     assert (report["status"], safety) == (1, "failed")
-    assert run("replay", "divergences").exit_code == 1
+    assert run("replay", "divergences", "--", sys.executable, str(PORTS / "small_cluster.py"), bug).exit_code == 1
 
 
 @pytest.mark.slow
 def test_a_divergence_is_replayed_with_its_profile():
     report, _ = conform("--profile strict", [*DICTIONARY, "election"])
     assert "--profile strict" in report["reproduce"]
-    assert run("replay", "divergences").exit_code == 1
+    assert run("replay", "divergences", "--", *DICTIONARY, "election").exit_code == 1
 
 
 @pytest.mark.slow
@@ -206,7 +206,7 @@ def test_replay_of_a_history_prints_what_to_run_in_one_line():
 def test_replay_runs_the_divergences_beside_a_history():
     conform("--profile strict", [*DICTIONARY, "election"])
     Path("divergences/history.jsonl").write_text('{"process": 0, "type": "invoke", "f": "read"}\n')
-    result = run("replay", "divergences")
+    result = run("replay", "divergences", "--", *DICTIONARY, "election")
     assert result.exit_code == 1
     assert "history.jsonl depends on timing" in result.stderr
 

@@ -123,7 +123,7 @@ def test_a_counterexample_shows_the_injected_fault_in_every_report():
     build(LOCKING, "if (has_lost_focus)", "if (has_lost_focus < 0)", flags=["-DH2O_OPERATIONS=H2O_MODIFY"])
     reports = ("--junit", "report.xml", "--html", "report.html")
     result = run("conform", "--programs", "1", "--examples", "40", *reports, "--", "./port")
-    replayed = run("replay", "divergences")
+    replayed = run("replay", "divergences", "--", "./port")
     assert result.exit_code == replayed.exit_code == 1
     for text in (result.stdout, replayed.stdout, Path("report.xml").read_text(), Path("report.html").read_text()):
         assert "injected fault: chain" in text

@@ -93,17 +93,17 @@ def test_a_failure_is_saved_reported_and_replayed():
     assert saved["got"] == f"{clause['subject']} is {clause['found']}; it must be {clause['allowed']}"
     assert any(clause["name"] in message and saved["got"] in message for message in messages)
     assert saved["field"] in Path("page.html").read_text()
-    replayed = run("replay", "saved")
+    replayed = run("replay", "saved", "--", "./port")
     assert replayed.exit_code == 1
     assert all(part in replayed.stdout for part in (saved["got"], *saved["in_the_reference"]))
-    assert json.loads(run("replay", "--json", "saved").stdout)["divergences"][0]["clause"] == clause
+    assert json.loads(run("replay", "--json", "saved", "--", "./port").stdout)["divergences"][0]["clause"] == clause
     build("H2O_SNAPSHOT", *NO_HASH, *LOCAL_IDS)
-    assert run("replay", "saved").exit_code == 0
+    assert run("replay", "saved", "--", "./port").exit_code == 0
     assert conform(CONTRACTS)["status"] == 0
 
     for damage in ({"roots": []}, {"shared": [999]}, {"faults": {"node 0: load": "fire"}}):
         Path("edited.json").write_text(json.dumps(saved | {"chain_layer": saved["chain_layer"] | damage}))
-        assert run("replay", "edited.json").exit_code == 2
+        assert run("replay", "edited.json", "--", "./port").exit_code == 2
 
 
 @pytest.mark.parametrize(
@@ -123,7 +123,7 @@ def test_leaving_out_a_notice_fixes_nothing(options):
     build("H2O_LOAD_ASYNC", *NO_RETRY)
     assert conform(*options)["status"] == 1
     build("H2O_LOAD_ASYNC", *NO_RETRY, "#define H2O_ENDS_READS", "")
-    assert run("replay", "saved").exit_code == 3
+    assert run("replay", "saved", "--", "./port").exit_code == 3
     for gap, status in (("no-returned-errors", 3), ("no-failed-reads", 0)):
         report = conform(*options, "--accept", gap)
         assert (report["status"], len(unchecked(report))) == (status, 1)

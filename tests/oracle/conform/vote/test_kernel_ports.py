@@ -112,7 +112,7 @@ def test_a_bug_in_the_queues_is_found_and_shrunk(bug, kind, slots, feeds):
     assert first["detail"].startswith(f"differs in {kind}")
     assert len(first["question"]["t"]) == slots
     assert sum(event[0] in ("feed", "end") for event in first["question"]["ev"]) == feeds
-    assert run("replay", "divergences").exit_code == 1
+    assert run("replay", "divergences", "--", "./port").exit_code == 1
 
 
 @pytest.mark.long
@@ -132,7 +132,7 @@ def test_the_properties_find_a_bug_in_the_queues(bug, name):
     assert conform(*options, "--baseline", "known.json", "--update-baseline")["status"] == 0
     build(bug)
     report = conform(*options, *(["--baseline", "known.json"] if name else ["--properties-only"]))
-    assert report["status"] == run("replay", "divergences").exit_code == 1
+    assert report["status"] == run("replay", "divergences", "--", "./port").exit_code == 1
     assert name is None or [divergence["violates"] for divergence in report["divergences"]] == [name]
 
 
@@ -239,9 +239,9 @@ def test_a_port_that_cannot_wait_passes_as_synchronous(files):
 def test_a_bug_of_a_synchronous_port_is_found_and_replayed():
     build(*NEVER_WAITS, ROUNDING)
     assert conform(*SYNCHRONOUS)["status"] == 1
-    assert run("replay", "divergences").exit_code == 1
+    assert run("replay", "divergences", "--", "./port").exit_code == 1
     build(ROUNDING[::-1])
-    assert run("replay", "divergences").exit_code == 0
+    assert run("replay", "divergences", "--", "./port").exit_code == 0
 
 
 def test_the_started_nodes_are_in_chk_mask():
@@ -319,14 +319,14 @@ def test_a_leak_is_not_fixed_by_omitted_counts(options):
     build(LEAK)
     assert conform(*QUICK, "--decision", "collect", *options)["status"] == 1
     build(NO_COUNTS)
-    assert run("replay", "divergences").exit_code == 3
+    assert run("replay", "divergences", "--", "./port").exit_code == 3
 
 
 def test_another_bug_is_fixed_despite_omitted_counts():
     build(ROUNDING)
     assert conform(*QUICK, "--decision", "collect", "--properties-only")["status"] == 1
     build(ROUNDING[::-1], NO_COUNTS)
-    result = run("replay", "divergences")
+    result = run("replay", "divergences", "--", "./port")
     assert result.exit_code == 0
     assert "no reference counts" in result.stdout.splitlines()[-1]
 

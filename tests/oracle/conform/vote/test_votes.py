@@ -74,9 +74,9 @@ def test_a_bug_is_found_shrunk_and_replayed(bug, slots):
             )
             == slots
         )
-    assert report["status"] == run("replay", "divergences").exit_code == 1
+    assert report["status"] == run("replay", "divergences", "--", "./port").exit_code == 1
     build()
-    assert conform()["status"] == run("replay", "divergences").exit_code == 0
+    assert conform()["status"] == run("replay", "divergences", "--", "./port").exit_code == 0
 
 
 @pytest.mark.parametrize("fault", first_in_ci("exit(3)", "for (;;) getchar()", "return out->focus = 9"))
@@ -102,7 +102,7 @@ def test_a_baseline_admits_only_known_violations():
     assert conform("--baseline", "known.json")["status"] == 0
     build()
     report = conform("--baseline", "known.json", "--junit", "report.xml")
-    assert report["status"] == run("replay", "--json", "divergences").exit_code == 1
+    assert report["status"] == run("replay", "--json", "divergences", "--", "./port").exit_code == 1
     assert "<failure" in Path("report.xml").read_text()
 
 

@@ -378,3 +378,16 @@ def test_the_fuzz_profile_draws_more_examples_than_the_default() -> None:
 def test_no_test_imports_conftest_which_would_reset_the_profile() -> None:
     tests = TESTS.rglob("*.py")
     assert not [path.name for path in tests if "from tests" + ".conftest" in path.read_text()]
+
+
+@pytest.mark.parametrize("saved", ["-p plugin", "--basetemp=.", "other.py", "other.py::test[1]", ".", "@options"])
+def test_a_kept_failure_cannot_choose_what_pytest_runs(
+    saved: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    commands = []
+    monkeypatch.chdir(tmp_path)
+    Path("other.py").touch()
+    monkeypatch.setattr(rounds, "run", lambda command, *_: commands.append(command) or rounds.Ending(None, [], False))
+    this = records.Campaign(5, [str(TESTS / "spec")], datetime.now(UTC))
+    campaigns.fuzz(0, this, [f"python -m pytest {saved}", f"python -m pytest {__file__} --hypothesis-seed=5"])
+    assert [command[3:] for command in commands[:-1]] == [[__file__, "--hypothesis-seed=5"]]

@@ -20,7 +20,6 @@ from hammer2_cluster.storage.device.file import (
     copy_access,
     open_private,
     read_small_file,
-    share_like_nodes,
     sync_directory,
     sync_file,
 )
@@ -174,8 +173,6 @@ def _write(path: Path, entry: _Entry) -> None:
     with open(path.with_suffix(".part"), "wb", opener=open_private) as file:
         if path.exists():
             copy_access(path.stat(), file.fileno())
-        else:
-            share_like_nodes(path.parent, file.fileno())
         file.write(msgspec.json.encode(entry) + b"\n")
         file.flush()
         sync_file(file.fileno())
