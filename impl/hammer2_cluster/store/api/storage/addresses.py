@@ -61,7 +61,8 @@ def settings_of(path: Path) -> tuple[object, ...]:
     try:
         entry = _read(path)
         keys = key_files(path.parent / (entry.keys or KEYS), "client")
-        versions = [(status.st_ino, status.st_mtime_ns, status.st_ctime_ns) for status in map(Path.stat, keys)]
+        present = [key.stat() for key in keys if key.exists()]
+        versions = [(status.st_ino, status.st_mtime_ns, status.st_ctime_ns) for status in present]
         return msgspec.structs.astuple(entry), *versions
     except ShortageError:
         raise
