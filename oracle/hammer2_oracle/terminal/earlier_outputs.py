@@ -11,7 +11,7 @@ from hammer2_oracle.terminal.files import overwritten_start, write_whole
 
 _START_BYTES: Final = 1 << 14
 _PAGE: Final = rb"(?i:<!doctype html>).*"
-_JUNIT: Final = rb'<\?xml [^>]*>\s*<testsuites [^>]*name="'
+_JUNIT: Final = rb'<\?xml [^>]*>\s*<testsuites[^>]*>\s*<testsuite name="'
 
 
 class Output(Enum):

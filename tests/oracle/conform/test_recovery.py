@@ -15,6 +15,7 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.recovery.campaigns import first_failure, planned
 from hammer2_oracle.conform.recovery.stand_ins import OPERATIONS
+from hammer2_oracle.terminal.earlier_outputs import Output
 from tests.plain.wrong_copies import WRONG_COPIES
 from tests.support.port_kit import replace_once
 
@@ -182,6 +183,7 @@ def test_a_failure_is_in_every_report_and_is_replayed_until_it_is_fixed():
     assert rule in Path("h.html").read_text()
     assert rule in [each.message for suite in JUnitXml.fromfile("j.xml") for case in suite for each in case.result]
     assert run("replay", "divergences", "--", *PORT).exit_code == 1
+    assert (Output.CONFORM_JUNIT.is_in(Path("j.xml")), Output.CONFORM_PAGE.is_in(Path("h.html"))) == (True, True)
     [printed] = re.findall(r" replay (divergences.*)", result.stdout)
     assert run("replay", *shlex.split(printed)).exit_code == 1
 

@@ -13,6 +13,7 @@ from rich.console import Console
 
 from hammer2_oracle.cli.commands.explore import explore
 from hammer2_oracle.cli.reports.exploration import draw, together
+from hammer2_oracle.terminal.earlier_outputs import Output
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.report import steps_of, traces
 from hammer2_proofs.engines.explorer.search import search
@@ -213,6 +214,7 @@ def test_switches_and_derived_bounds_appear_in_text_json_and_itf(tmp_path: Path)
     assert "1 soft master," in head
     assert output["switches"] == ["cold", "operations"]
     run_explore(*options, "--without", "unique-tids", "--itf", str(itf))
+    assert Output.COUNTEREXAMPLE.is_in(itf)
     about = json.loads(itf.read_text())["#meta"]
     assert about["switches"] == ["cold", "operations", "without-unique_tids"]
     assert (about["bounds"]["slaves"], about["bounds"]["soft_masters"]) == (0, 1)
