@@ -234,7 +234,8 @@ def test_a_port_that_skips_the_sequences_does_not_pass():
 def test_a_replay_on_a_port_that_skips_the_sequence_is_undecided():
     plant("marked-nodes-are-flushed")
     assert conform(*ONE_NODE)["status"] == 1
-    offer("port.resolve, recover=recover", "def recover(*_):\n    raise NotImplementedError('later')")
+    skips = "port.harness._say = lambda said: say({'run': said['run'], 'skipped': 'later'} if 'run' in said else said)"
+    offer("recover=recover", f"say = port.harness._say\n{skips}\ndef recover(asked, _):\n    return asked")
     result = run("replay", "divergences", "--", *PORT)
     assert (result.exit_code, "later" in result.stdout) == (3, True)
 
