@@ -98,6 +98,14 @@ def copy_access(model: os.stat_result, file: int, also: int = 0) -> None:
             raise
 
 
+def share_like_nodes(directory: Path, file: int) -> None:
+    """Open a private file to those who may use the images or node files in a directory. Raises OSError."""
+    for path in sorted((*directory.glob("[0-7].img"), *directory.glob("[0-7].node"))):
+        if path.is_file():
+            copy_access(path.stat(), file, PRIVATE_FILE)
+            return
+
+
 class FileDevice:
     """An image file or block special file, locked against other processes while it is open."""
 

@@ -245,6 +245,7 @@ def test_stores_and_their_copies_are_private_whatever_the_umask(tmp_path, reques
         pass
     with serving(store / "0.img") as address:
         good("attach", tmp_path / "client", "0", address, "--keys", store / "keys")
+    good("fail", store, "1", "--how", "write")
     Faults(store / "0.img").note_damage("a block is unreadable")
     assert {"got", "rescued", "images", "0.node", "0.img.damage"} <= {path.name for path in tmp_path.rglob("*")}
     assert [path for path in tmp_path.rglob("*") if path.stat().st_mode & 0o077] == []

@@ -15,6 +15,7 @@ from typing import Final
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import pause, wait_for
 from hammer2_cluster.core.interruptions import tolerate
+from hammer2_cluster.storage.device.file import open_private, share_like_nodes
 
 FILE: Final = "watch.lock"
 
@@ -32,11 +33,12 @@ def announced(directory: Path) -> Iterator[Callable[[], bool]]:
     locked = None
     with ExitStack() as stack:
         with tolerate(OSError):  # the directory may be read-only
-            file = os.open(directory / FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o666)
+            file = open_private(directory / FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW)
             stack.callback(os.close, file)
             # A client that probes the lock holds it only for a moment, unlike another watcher.
             if wait_for(lambda: _try_lock(file, fcntl.LOCK_EX), seconds=timing.GIVE_WAY_SECONDS):
                 stack.callback((directory / FILE).unlink, missing_ok=True)
+                share_like_nodes(directory, file)
                 os.ftruncate(file, 0)
                 locked = file
         yield lambda: locked is not None and os.fstat(locked).st_size > 0
