@@ -36,12 +36,15 @@ class CallLog:
 
     def hold(self) -> object:
         """Return an object that keeps the log while it exists. Without an earlier one, a new log begins."""
-        hold = self._hold()
-        if hold is None:
-            hold = _Hold()
-            self._hold = weakref.ref(hold)
-            self.calls, self.gains = [], []
+        self.clear_unless_held()
+        hold = self._hold() or _Hold()
+        self._hold = weakref.ref(hold)
         return hold
+
+    def clear_unless_held(self) -> None:
+        """Forget the calls if nobody reads them. They keep their chains alive, and each chain its volume."""
+        if self._hold() is None:
+            self.calls, self.gains = [], []
 
     def _note_move(self, previous: ChainView | None, parent: ClusterItem) -> None:
         if parent.chain is not previous:

@@ -15,7 +15,7 @@ from hammer2_cluster.reference.operations import OPERATIONS, narrowed
 from hammer2_cluster.storage.tree.inode_data import NAME_MAX, is_direct
 from hammer2_cluster.storage.tree.insertion import KEY_SPACE_BITS
 from hammer2_cluster.storage.tree.layout import MAX_RADIX, MIN_RADIX
-from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, Lookup, Resolve
+from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag
 
 
 def check_number(name: str, value: object, least: int, most: int) -> None:
@@ -83,15 +83,6 @@ def bind(
             )
     _check_for_chain_layer(operation.__name__, bound.arguments)
     return bound
-
-
-def locks_exclusively(operation: str, arguments: Mapping[str, Any]) -> bool:
-    """Return whether a call asks the nodes for an exclusive lock."""
-    if operation in ("lookup_init", "lookup", "next"):
-        return not arguments["flags"] & Lookup.SHARED
-    if operation == "lock":
-        return not arguments["how"] & Resolve.SHARED
-    return operation == "parent"
 
 
 def _check_for_chain_layer(operation: str, arguments: Mapping[str, Any]) -> None:

@@ -10,10 +10,11 @@ from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.reference import operations
+from hammer2_cluster.reference.deadlocks import check_order
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.peeking import flushed_table_of
 from hammer2_cluster.reference.targets import check_key_is_free, is_in_a_wrong_slot
-from hammer2_cluster.reference.transaction import Transaction, WouldBlockError
+from hammer2_cluster.reference.transaction import Transaction
 from hammer2_cluster.storage.tree.deletion import destroy
 from hammer2_cluster.storage.tree.inode_data import is_direct
 from hammer2_spec.original.cluster_rules import is_locked, is_same_pfs
@@ -45,8 +46,7 @@ async def run(transaction: Transaction, operation: Callable[..., Any], bound: in
     cluster = arguments.get("cluster") or arguments.get("ocluster") or arguments.get("supplied")
     focus = cluster and (cluster.focus or cluster.lost_focus)
     check_key_is_free(transaction.engine, operation.__name__, arguments)
-    if cluster and operation in (operations.parent, operations.snapshot):
-        _refuse_a_deadlock(transaction.client, cluster)
+    check_order(transaction, operation.__name__, arguments)
     if cluster and operation in _MAKING_WRITABLE:
         await _wait_for_readers(on, cluster)
     if cluster and operation is operations.resize and on.semantics.believed_writes:
@@ -85,13 +85,6 @@ async def discard_replaced_tables(on: Runner, cluster: Cluster) -> None:
                 destroy(child)
 
     await on.tell(cluster, discard_at)
-
-
-def _refuse_a_deadlock(client: int, cluster: Cluster) -> None:
-    """Parents are locked first, so ``parent`` unlocks the child. A second lock on it would stay, and block for ever."""
-    for chain in (at_its_node(chain) for _, chain in cluster.members()):
-        if chain.locks > 1 and chain.parent is not None and chain.parent.lock.excludes(client, shared=False):
-            raise WouldBlockError(f"client {client} would wait for the parent of a chain that is locked twice")
 
 
 async def _wait_for_readers(on: Runner, cluster: Cluster) -> None:

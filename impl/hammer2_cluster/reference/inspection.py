@@ -1,14 +1,17 @@
 """The parts of a reference cluster that its checkers see, but its users do not."""
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference.cluster import ReferenceCluster
 from hammer2_cluster.reference.contents import elements_in, miscounts_in
-from hammer2_cluster.reference.deadlocks import waits_and_locks
+from hammer2_cluster.reference.deadlocks import name_of
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.reference.stepping import CALLER, SteppedEngine
+from hammer2_cluster.runners.node import Node
+from hammer2_cluster.storage.tree.chain import StoredChain
 
 NO_DEADLOCK: Final = "no step ends in a deadlock"
 
@@ -16,7 +19,7 @@ NO_DEADLOCK: Final = "no step ends in a deadlock"
 class StrictCluster(ReferenceCluster):
     """A step raises AssertionError after a deadlock, or if a commit leaves a node out for its content.
 
-    A remount and a resync would hide those bugs.
+    A resync would hide the second kind of bug.
     """
 
     def _start_engine(self, clients: int) -> None:
@@ -33,17 +36,27 @@ def _require_no_difference(differences: list[str]) -> None:
 
 
 def _require_no_deadlock(engine: SteppedEngine) -> None:
-    """A wait at a node that no unlock can end is a deadlock too, even if no remount has ended it."""
-    lines = engine.deadlocks[:1]
-    engine.deadlocks.clear()
-    if not any(wait is not None and wait.why == CALLER for wait in engine.runner.waits_of_clients()):
-        for node in engine.runner.nodes:
-            if node.waiting_clients():
-                lines += waits_and_locks(node, engine.failures.root(node.number))
-    if lines:
-        error = AssertionError("\n".join([f"{NO_DEADLOCK}:", *lines]))
-        vars(error)["rule"] = NO_DEADLOCK  # it identifies the failure while a run is shortened
-        raise error
+    """A wait at a node is a deadlock if no client that has a lock there is free to release it."""
+    is_any_free = any(wait is not None and wait.why == CALLER for wait in engine.runner.waits_of_clients())
+    for node, root in engine.roots().items():
+        if waiting := engine.runner.nodes[node].waiting_clients():
+            holders = {holder for chain in root.top().subtree() for holder in chain.lock.holders}
+            if holders <= waiting or not is_any_free:
+                lines = _waits_and_locks(engine.runner.nodes[node], root)
+                error = AssertionError("\n".join([f"{NO_DEADLOCK}:", *lines]))
+                vars(error)["rule"] = NO_DEADLOCK  # it identifies the failure while a run is shortened
+                raise error
+
+
+def _waits_and_locks(node: Node, root: StoredChain) -> Iterator[str]:
+    """Yield a line for each client that waits at a node, with the locks that it holds there."""
+    names = {chain.name: chain.name.partition(": ")[2] for chain in root.top().subtree()}
+    names |= {root.name: "the directory", deref(root.volume.super_root).name: "the super-root"}
+    for client, wait in node.waits():
+        held = [names[chain.name] for chain in root.top().subtree() if chain.lock.is_held_by(client)]
+        wanted = next((plain for name, plain in names.items() if wait.why.endswith(name)), wait.why)
+        holds = " and ".join(held) or "nothing"
+        yield f"at node {node.number}, {name_of(client)} holds {holds}, and waits for {wanted}"
 
 
 class ClusterOnImages(StrictCluster):

@@ -46,6 +46,8 @@ def _check_source(engine: SteppedEngine, chain: Chain) -> None:
     stored = at_its_node(chain)
     if chain.bref.type == BrefType.INDIRECT:
         raise ValueError("snapshot needs a directory, but a lookup or create has moved this cluster to a block table")
+    if chain.bref.type == BrefType.VOLUME:
+        raise ValueError("snapshot needs a directory, not the volume header")
     data = chain.data or content_of(engine.disks, stored)
     if len(data) != chain.bytes:
         return  # the rule for edits reports it

@@ -7,6 +7,7 @@ Together with locking a parent before its child, that prevents deadlock.
 This module has no threads and no randomness: the node's owner decides when it runs.
 """
 
+import heapq
 import threading
 import types
 from collections import deque
@@ -148,10 +149,15 @@ class Node:
     """Guards the queue, since senders and the worker may be different threads."""
     wake: Callable[[], None] = lambda: None
     """Called when a step is queued."""
+    may_overtake: Callable[[Hashable], bool] = lambda _client: True
+    """Returns whether a client's step may start while those of others wait."""
     connected: bool = True
     times_lost: int = 0
     """The number of disconnects."""
-    _queue: deque[Errand] = field(default_factory=deque)
+    _queues: dict[Hashable, deque[tuple[int, Errand]]] = field(default_factory=dict)
+    """Each client's steps with their numbers of arrival, so that finding the next one scans no backlog."""
+    _arrived: int = 0
+    _queued: int = 0
     _waiting: list[_Begun] = field(default_factory=list)
     _running: Errand | None = None
     _ending: _Ending = field(default_factory=_Ending)
@@ -165,18 +171,24 @@ class Node:
                 return False
             if not errand.is_release and self._is_full():
                 return False
-            self._queue.append(errand)
+            self._queues.setdefault(errand.client, deque()).append((self._arrived, errand))
+            self._arrived += 1
+            self._queued += 1
         self.wake()
         return True
 
     def _is_full(self) -> bool:
         """A release does not count, because its size says nothing about the node's speed."""
-        return self.owes >= self.limit and self.owes - sum(errand.is_release for errand in self._queue) >= self.limit
+        return self.owes >= self.limit and self.owes - sum(errand.is_release for errand in self.queued()) >= self.limit
+
+    def queued(self) -> list[Errand]:
+        """Return the steps that have not started, in order of arrival."""
+        return [errand for _, errand in heapq.merge(*self._queues.values())]
 
     @property
     def owes(self) -> int:
         """The number of outstanding steps."""
-        return len(self._queue) + len(self._waiting) + (self._running is not None)
+        return self._queued + len(self._waiting) + (self._running is not None)
 
     @property
     def is_busy(self) -> bool:
@@ -190,7 +202,8 @@ class Node:
         with self.mutex:
             self.connected = False
             self.times_lost += 1
-            self._queue.clear()
+            self._queues = {}
+            self._queued = 0
             waiting = self._waiting
             self._waiting = []
         for begun in waiting:
@@ -256,10 +269,11 @@ class Node:
 
     def _first_in_queue(self) -> Errand | None:
         """Return the first queued step whose client has no step waiting here."""
-        if not self._waiting:
-            return next(iter(self._queue), None)
-        held_up = self.waiting_clients()
-        return next((errand for errand in self._queue if errand.client not in held_up), None)
+        heads = [queue[0] for queue in self._queues.values()]
+        if self._waiting:
+            held_up = self.waiting_clients()
+            heads = [head for head in heads if head[1].client not in held_up and self.may_overtake(head[1].client)]
+        return min(heads)[1] if heads else None
 
     def _next(self) -> _Begun | None:
         for begun in self._waiting:
@@ -269,7 +283,11 @@ class Node:
         errand = self._first_in_queue()
         if errand is None:
             return None
-        self._queue.remove(errand)
+        queue = self._queues[errand.client]
+        queue.popleft()
+        self._queued -= 1
+        if not queue:
+            del self._queues[errand.client]
         return _Begun(errand, _perform(errand))
 
     def waits(self) -> Iterator[tuple[Hashable, Suspended]]:

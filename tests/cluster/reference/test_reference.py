@@ -1,12 +1,14 @@
 """The reference cluster, as its users call it."""
 
 import gc
+import weakref
 
 import pytest
 from icontract import ViolationError
 
 from hammer2_cluster import NoQuorumError, NotFoundError, UnknownOutcomeError
 from hammer2_cluster.reference import ReferenceCluster, WouldBlockError, operations
+from hammer2_cluster.reference.inspection import engine_of
 from hammer2_cluster.reference.operations import BrefType, ChainFlag, Inode, Lookup, Resolve
 
 
@@ -239,3 +241,16 @@ def test_a_lone_master_is_not_taken_out_for_a_repair_from_a_slave_that_lags(monk
         cluster.lock().rollback()
         assert cluster.resync(1)
         assert cluster.resync(0)
+
+
+def test_an_idle_client_keeps_no_volume_that_was_remounted():
+    with ReferenceCluster() as cluster:
+        cluster.lock(1).unlock()
+        volumes = []
+        for _ in range(4):
+            volumes.append(weakref.ref(engine_of(cluster).roots()[0].volume))
+            file = cluster.lock()
+            file.modify(b"x")
+            file.rollback()
+        gc.collect()
+        assert [volume() for volume in volumes[1:3]] == [None, None]

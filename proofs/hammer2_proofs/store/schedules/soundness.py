@@ -6,8 +6,6 @@ Deliberately incomplete fingerprints must fail the same comparison.
 matters. *Partial-order reduction* takes a *silent* step, one that no client waits for, first and in no other order.
 """
 
-# ruff: noqa: SLF001 - a node's queue is private
-
 import re
 import types
 from collections.abc import Hashable, Iterator
@@ -62,7 +60,7 @@ def observed(world: World) -> Hashable:
     nodes = [
         (
             node.connected,
-            tuple((errand.client, _name(errand.step)) for errand in node._queue),
+            tuple((errand.client, _name(errand.step)) for errand in node.queued()),
             tuple((client, why.why) for client, why in node.waits()),
             medium.digest,
             tuple(_memory(volume.vchain)) if volume is not None and node.connected else (),

@@ -63,7 +63,7 @@ def fingerprint(world: World) -> str:
     ]
     nodes = [
         (
-            [named(errand) for errand in node._queue],  # noqa: SLF001 - as above
+            [named(errand) for errand in node.queued()],
             [(named(begun.errand), begun.waits.why) for begun in node._waiting],  # noqa: SLF001 - as above
         )
         for node in world.sim.nodes

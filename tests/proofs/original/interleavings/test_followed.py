@@ -1,15 +1,14 @@
 """The real cluster follows the proved protocol, has no deadlock, and resumes an operation. Each check can fail."""
 
 import re
-from contextlib import suppress
 from itertools import permutations
 
 import pytest
 
-from hammer2_cluster.reference import ReferenceCluster, UnknownOutcomeError, WouldBlockError
+from hammer2_cluster.reference import UnknownOutcomeError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.contents import elements_in
-from hammer2_cluster.reference.inspection import NO_DEADLOCK, StrictCluster, disks_of, engine_of
+from hammer2_cluster.reference.inspection import NO_DEADLOCK, StrictCluster, disks_of
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import __main__ as command
 from hammer2_proofs.original.interleavings import fixed_point, parts
@@ -131,8 +130,8 @@ def test_the_model_needs_its_broken_sessions_to_reach_the_ten_patterns_of_the_re
 
 # ---- deadlocks
 
-A_RESYNC_OVERTAKES = Edit(
-    "hammer2_cluster.reference.stepping:_StepsInOrder.at", "self.on.would_overtake(node)", "False"
+A_NEWCOMER_OVERTAKES = Edit(
+    "hammer2_cluster.runners.node:Node._first_in_queue", "self.may_overtake(head[1].client)", "True"
 )
 
 
@@ -149,58 +148,19 @@ def resync_behind_a_late_snapshot(cluster):
         cluster.resync(0)
 
 
-def test_a_resync_behind_a_late_snapshot_needs_no_remount():
-    with ReferenceCluster() as cluster:
+def test_a_resync_waits_for_a_late_snapshot():
+    with StrictCluster() as cluster:
         resync_behind_a_late_snapshot(cluster)
-        assert engine_of(cluster).deadlocks == []
         assert (cluster.resync(0), cluster.late_nodes, cluster.leaks()) == (True, [], [])
 
 
 def test_a_deadlock_fails_a_check_and_names_the_waits():
-    with injected(A_RESYNC_OVERTAKES), StrictCluster() as cluster, pytest.raises(AssertionError) as raised:
+    with injected(A_NEWCOMER_OVERTAKES), StrictCluster() as cluster, pytest.raises(AssertionError) as raised:
         resync_behind_a_late_snapshot(cluster)
     assert rule_broken_by(raised.value) == NO_DEADLOCK
     resync, client = str(raised.value).splitlines()[1:]
     assert resync == "at node 0, the synchronization of node 0 holds the super-root, and waits for the directory"
     assert re.fullmatch("at node 0, client 0 holds the directory.*, and waits for the super-root", client)
-
-
-def test_a_deadlock_that_no_remount_ends_fails_a_check_too():
-    no_remount = Edit("hammer2_cluster.reference.stepping:SteppedEngine.step", "self._end_a_deadlock()", "False")
-    with (
-        injected(A_RESYNC_OVERTAKES, no_remount),
-        StrictCluster() as cluster,
-        pytest.raises(AssertionError, match=NO_DEADLOCK),
-    ):
-        resync_behind_a_late_snapshot(cluster)
-
-
-def climb_from_a_file_that_a_late_node_locks_twice(cluster):
-    with cluster.lock_read_only(0):
-        with cluster.lock(1, shared=True) as reader:
-            reader.call(op.lookup_init, reader.cluster, 0)
-            reader.call(op.parent, reader.cluster)
-        directory = cluster.lock_directory(2, shared=True)  # a writer would stay in line
-        above = directory.call(op.lookup_init, directory.cluster, 0)
-        directory.call(op.lookup, above, 0, op.dirhash(b"file"), op.dirhash(b"file"), 0)
-    directory.unlock()
-
-
-def make_two_shared_locks_exclusive(cluster):
-    locks = [cluster.lock_read_only(client) for client in (0, 1)]
-    for lock in locks:
-        with suppress(WouldBlockError):
-            lock.call(op.lookup_init, lock.cluster, 0)
-    locks[1].rollback()
-
-
-@pytest.mark.parametrize("calls", [climb_from_a_file_that_a_late_node_locks_twice, make_two_shared_locks_exclusive])
-def test_callers_that_break_the_order_of_locks_fail_a_check_but_their_program_goes_on(calls):
-    with StrictCluster(clients=3) as cluster, pytest.raises(AssertionError, match=NO_DEADLOCK):
-        calls(cluster)
-    with ReferenceCluster(clients=3) as cluster:
-        calls(cluster)
-        assert (cluster.resync(0), cluster.late_nodes, cluster.leaks()) == (True, [], [])
 
 
 # ---- retries
