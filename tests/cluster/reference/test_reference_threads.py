@@ -72,7 +72,7 @@ def test_a_scan_does_not_deadlock_with_a_lookup():
             cluster.lock(1, queue=True)
 
     assert scan_beside(look_up_the_file) == set()
-    with injected(NO_LINE, NO_RULE_OF_ORDER), pytest.raises(WouldBlockError):
+    with injected(NO_LINE), pytest.raises(WouldBlockError):
         scan_beside(look_up_the_file)
 
 
@@ -90,7 +90,7 @@ def test_parent_does_not_deadlock_with_a_lookup():
                 rival.unlock()
 
     climb_from_each_entry()
-    with injected(NO_LINE, NO_RULE_OF_ORDER), pytest.raises(WouldBlockError):
+    with injected(NO_LINE), pytest.raises(WouldBlockError):
         climb_from_each_entry()
 
 
@@ -110,7 +110,7 @@ def test_a_snapshot_does_not_deadlock_with_a_lookup_in_the_super_root():
                 assert writer.call(operations.snapshot, writer.cluster, "last") == 0
 
     look_up_beside_a_snapshot()
-    with injected(NO_LINE, NO_RULE_OF_ORDER), pytest.raises(WouldBlockError):
+    with injected(NO_LINE), pytest.raises(WouldBlockError):
         look_up_beside_a_snapshot()
 
 

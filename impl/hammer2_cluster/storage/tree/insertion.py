@@ -43,8 +43,13 @@ def aligned(key: int, keybits: int) -> Range:
     return Range(key >> keybits << keybits, keybits)
 
 
+def capacity_of(kind: int, size: int) -> int:
+    """Return the number of entries in the table of a block of this type and size."""
+    return size // BLOCKREF_BYTES if kind == BrefType.INDIRECT else INODE_CAPACITY
+
+
 def _capacity(parent: StoredChain) -> int:
-    return parent.bytes // BLOCKREF_BYTES if parent.bref.type == BrefType.INDIRECT else INODE_CAPACITY
+    return capacity_of(parent.bref.type, parent.bytes)
 
 
 def live_ranges(parent: StoredChain) -> list[Range]:
@@ -97,7 +102,7 @@ async def insert_indirect(item: ClusterItem, new: Range) -> None:
     parent = stored(item)
     volume = parent.volume
     radix = volume.header.indirect_radix
-    capacity = (1 << radix) // BLOCKREF_BYTES
+    capacity = capacity_of(BrefType.INDIRECT, 1 << radix)
     limit = parent.bref.keybits - 1 if parent.bref.type == BrefType.INDIRECT else KEY_SPACE_BITS
     span = range_to_move(live_ranges(parent), new, capacity, _capacity(parent), limit)
     volume.must_have_room((1 << radix) + volume.cost_of_path(parent))

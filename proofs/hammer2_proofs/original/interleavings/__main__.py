@@ -89,6 +89,7 @@ STANDARD: Final[Sequence[Part]] = (
     Interface.FULL_DISKS,
     DiskErrors.AIMED,
     DiskErrors.PAIRS,
+    Trees.HISTORIES,
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -116,6 +117,7 @@ DEEP: Final[Sequence[Part]] = (
     Interface.ALL_FULL_DISKS,
     DiskErrors.ALL_PAIRS,
     DiskErrors.TRIPLES,
+    Trees.OTHER_HISTORIES,
 )
 
 

@@ -19,6 +19,7 @@ from hammer2_proofs.original.interleavings.cluster.interface.statements import d
 from hammer2_proofs.original.interleavings.cluster.prepared import Prepared
 from hammer2_proofs.original.interleavings.cluster.retries import retries
 from hammer2_proofs.original.interleavings.cluster.transactions import AIMED_TRANSACTIONS, Transaction, transactions
+from hammer2_proofs.original.interleavings.cluster.trees.histories import History
 from hammer2_proofs.original.interleavings.cluster.trees.search import (
     STARTS,
     Case,
@@ -37,6 +38,7 @@ from hammer2_proofs.support.pieces import NotPassed, drawn_and_rest
 
 RUNS_OF_A_PIECE: Final = 100
 ONE_IN: Final = 10
+HISTORIES: Final = 40
 """The sample has one in so many runs of a list, but all outcomes and losses, and every fifth single change.
 
 Of the disk errors, it has only the aimed ones.
@@ -172,11 +174,18 @@ class Trees(Enum):
     SINGLE = "single changes of every kind"
     OTHER_SINGLE = "the other single changes"
     PAIRS = f"a sample of pairs of changes, seed {DEFAULT_SEED}"
+    HISTORIES = f"random histories, seed {DEFAULT_SEED}"
+    OTHER_HISTORIES = f"further random histories, seed {DEFAULT_SEED}"
 
     def runs(self) -> Runs:
         """Return a run for each case."""
         where = f"{len(STARTS)} small trees"
-        if self is Trees.PAIRS:
+        cases: Sequence[Case | History]
+        if self in (Trees.HISTORIES, Trees.OTHER_HISTORIES):
+            where = "tiny block tables"
+            offsets = range(HISTORIES) if self is Trees.HISTORIES else range(HISTORIES, 10 * HISTORIES)
+            cases = [History(DEFAULT_SEED + offset) for offset in offsets]
+        elif self is Trees.PAIRS:
             cases = list(sampled_pairs(DEFAULT_SEED))
         else:
             standard, others = split_single_changes()

@@ -1,6 +1,7 @@
 """The small trees, and the changes that a tree allows."""
 
 from collections.abc import Collection, Iterator, Mapping
+from random import Random
 from typing import Final
 
 from hammer2_cluster.storage.files.catalog import GIVEN_UP, MARKS, RECORDS
@@ -15,6 +16,7 @@ from hammer2_proofs.original.interleavings.cluster.trees.model import (
     Kind,
     Path,
     is_within,
+    walk,
 )
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, KEY_MAX, SET_COUNT, Check, Delete
 
@@ -58,6 +60,11 @@ _HOLDS: Final = {
     Kind.FILE: (Kind.BLOCK, Kind.WIDE),
 }
 _FEW: Final = 3
+_VERBS: Final = ("create", "delete", "rename", "attach", "edit", "edit", "snapshot", "snapshot", "snapshot", "other")
+_SHARE_OF_THE_LIVE_TREE: Final = 0.8
+_USUAL_ELEMENTS: Final = 10
+_USUAL_SNAPSHOTS: Final = 6
+_KEYS_OF_A_TABLE: Final = 32
 
 
 def changes_of(draft: Draft, special_keys: Collection[int] = ()) -> Iterator[Change]:
@@ -80,6 +87,40 @@ def changes_of(draft: Draft, special_keys: Collection[int] = ()) -> Iterator[Cha
         possible = [place for place in places(element.kind, element.keybits) if _can_move(draft.trees, path, place)]
         yield from (Change("rename", path, place) for place in possible)
         yield from (Change("attach", path, place) for place in possible[:1])
+
+
+def drawn_change(draft: Draft, dice: Random, *, only_live: bool) -> Change:
+    """Return a random change. Most are in the live tree, and trees and snapshots grow until they have a usual size."""
+    elements = {path: element for path, element in walk(draft.trees) if path}
+    live = {path: element for path, element in elements.items() if path[0] == ROOT}
+    snapshots = sorted(draft.trees.below.keys() - {ROOT})
+    scope = live if only_live or dice.random() < _SHARE_OF_THE_LIVE_TREE else elements
+    tables = [path for path, element in scope.items() if element.has_table]
+    path = dice.choice(list(scope))
+    verb = dice.choice(_VERBS if len(live) > _USUAL_ELEMENTS else ("create",) * len(_VERBS) + _VERBS)
+    if verb == "snapshot" and snapshots and not only_live and dice.randrange(2 * _USUAL_SNAPSHOTS) < len(snapshots):
+        return Change("delete", (dice.choice(snapshots),), 0)
+    if verb == "snapshot":
+        sources = [path for path in tables if scope[path].kind is Kind.DIRECTORY and path in draft.committed]
+        return Change(verb, dice.choice([(ROOT,), dice.choice(sources)]), f"label {dice.randrange(100)}")
+    if verb == "create":
+        table = dice.choice(tables[: dice.randint(1, len(tables))])  # a few tables get most of the elements
+        kind = dice.choice(_HOLDS[scope[table].kind])
+        return Change(verb, _drawn_place(table, BLANK[kind].keybits, dice), str(kind))
+    if verb == "delete" and path != (ROOT,):
+        return Change(verb, path, dice.choice([0, int(Delete.PERMANENT)]))
+    homes = [table for table in tables if scope[path].kind in _HOLDS[scope[table].kind]]
+    if verb in ("rename", "attach") and homes and path != (ROOT,):
+        place = _drawn_place(dice.choice(homes), scope[path].keybits, dice)
+        if _can_move(draft.trees, path, place):
+            return Change(verb, path, place)
+    if verb == "edit":
+        return Change(verb, path)
+    return dice.choice([change for change in _changes_in_place(draft, path) if change.verb != "snapshot"])
+
+
+def _drawn_place(table: Path, keybits: int, dice: Random) -> Path:
+    return *table, _A + (dice.randrange(_KEYS_OF_A_TABLE) << keybits)
 
 
 def _changes_in_place(draft: Draft, path: Path) -> Iterator[Change]:

@@ -130,6 +130,22 @@ class Run:
             lock.unlock()
             self._require(self.trees, OTHERS, "a commit")
 
+    def fail_beside_a_reader(self, changes: Commit) -> None:
+        """Let a commit fail before any master has stored it. The changes reach the late one after their session."""
+        cluster = self._cluster
+        with cluster.lock_read_only(client=1):
+            lock = cluster.lock_directory()
+            lock.read(FILE_NAME)
+            self._make(lock, changes)
+            cluster.fail(OTHERS[1])
+            with suppress(UnknownOutcomeError):
+                lock.unlock()
+            cluster.reconnect(OTHERS[1])
+        tids = [node.tid for node in cluster.nodes]
+        expect(cluster.resolve().quorum, tuple(node for node in MASTERS if tids.count(tids[node]) > 1))
+        for node in 2 * MASTERS:
+            cluster.resync(node)
+
     def lose(self, changes: Commit) -> None:
         """Store changes only on the absent master, which then crashes."""
         trees = self._lock_and_make(changes)
