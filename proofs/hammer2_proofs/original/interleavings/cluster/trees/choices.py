@@ -60,9 +60,9 @@ _HOLDS: Final = {
     Kind.FILE: (Kind.BLOCK, Kind.WIDE),
 }
 _FEW: Final = 3
-_VERBS: Final = ("create", "delete", "rename", "attach", "edit", "edit", "snapshot", "snapshot", "snapshot", "other")
+_VERBS: Final = ("create", "delete", "edit", "snapshot") * 3 + ("rename", "attach", "snapshot", "other")
 _SHARE_OF_THE_LIVE_TREE: Final = 0.8
-_USUAL_ELEMENTS: Final = 10
+_USUAL_ELEMENTS: Final = 8
 _USUAL_SNAPSHOTS: Final = 6
 _KEYS_OF_A_TABLE: Final = 32
 
@@ -108,6 +108,7 @@ def drawn_change(draft: Draft, dice: Random, *, only_live: bool) -> Change:
         kind = dice.choice(_HOLDS[scope[table].kind])
         return Change(verb, _drawn_place(table, BLANK[kind].keybits, dice), str(kind))
     if verb == "delete" and path != (ROOT,):
+        path = dice.choice([path, *(leaf for leaf, element in scope.items() if len(leaf) > 1 and not element.below)])
         return Change(verb, path, dice.choice([0, int(Delete.PERMANENT)]))
     homes = [table for table in tables if scope[path].kind in _HOLDS[scope[table].kind]]
     if verb in ("rename", "attach") and homes and path != (ROOT,):
