@@ -33,7 +33,7 @@ PROJECT = "hammer2-cluster (pyproject.toml)"
 DEVELOPMENT_GROUP = "hammer2-cluster (pyproject.toml:dev)"
 BUILD_TOOLS = frozenset({"hatchling", "editables"})
 TEST_RUNNER = frozenset({"pytest", "pytest-timeout", "pytest-xdist"})
-OPTIONAL = frozenset({"cvc5", "llvmlite", "lz4", "numba", "python-sat"})
+OPTIONAL = frozenset({"cvc5", "llvmlite", "lz4", "python-sat"})
 """`make verify` and `make test` work without these, and without the development tools other than the test runner."""
 NOT_FOR_ORIGINAL = OPTIONAL | {"pycparser"}
 

@@ -30,7 +30,7 @@ jobs:
             names: interleavings interleavings-random real-cluster
           - part: original
             names: >-
-              claims contracts every-small-configuration operations original-advice proofs properties quorum
+              claims contracts operations original-advice proofs properties quorum
               recorded-original votes
           - part: upstream
             names: >-

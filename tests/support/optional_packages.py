@@ -26,7 +26,6 @@ PACKAGES: Final = {
     "mkdocs": "mkdocs",
     "mkdocstrings_handlers": "mkdocstrings-python",
     "mypy": "mypy",
-    "numba": "numba",
     "psutil": "psutil",
     "pysat": "python-sat",
     "ruff": "ruff",

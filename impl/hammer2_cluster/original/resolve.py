@@ -1,7 +1,7 @@
 """hammer2_cluster_resolve (L379-554): which members to trust, and which one is the focus.
 
-CPython runs this source, the proofs lift it to z3, and numba compiles it. It therefore keeps to a small dialect: ints,
-bools, None, NamedTuples, loops over slots, if, match and early return.
+CPython runs this source, and the proofs lift it to z3. It therefore keeps to a small dialect: ints, bools, None,
+NamedTuples, loops over slots, if, match and early return.
 """
 
 from collections.abc import Sequence

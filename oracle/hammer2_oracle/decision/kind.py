@@ -1,29 +1,17 @@
-"""Check resolve vectors in compiled batches, and confirm each difference with CPython.
+"""Tell the command ``check`` how to handle a resolve *vector*: a recorded input of ``resolve`` with its answer."""
 
-A *vector* is a recorded input of ``resolve`` with its answer, and ``KIND`` tells the command ``check`` how to handle
-one. In a large batch, the reference compiled by numba picks the *suspects*: the vectors that seem to differ. If CPython
-then disagrees with the compiled code, the fault is ours, and ``Contradiction`` is raised instead of blaming the port.
-"""
-
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
 
 from hammer2_cluster.decisions import Decision
-from hammer2_oracle.decision.record import OUTCOMES, Vector, path_name
-from hammer2_oracle.records.kinds import Contradiction, Difference, RecordKind
-from hammer2_proofs.support.optional import missing
+from hammer2_oracle.decision.record import Vector, path_name
+from hammer2_oracle.records.kinds import Difference, RecordKind
 from hammer2_spec.original.decision.configuration import Verdict
 from hammer2_spec.original.decision.notation import draw as draw_slots
 from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters
 from hammer2_spec.original.semantics import Semantics
-
-FEW: Final = 500
-"""Up to this many vectors, CPython finishes before numba would have loaded."""
-
-NO_OUTCOME: Final = -1
-"""The code for an outcome that resolve never produces."""
 
 
 def answer_of(verdict: Verdict) -> tuple[str, int | None, int, int]:
@@ -35,35 +23,10 @@ def judge(
     vectors: Sequence[Vector], decision: Decision, semantics: Semantics
 ) -> Iterator[tuple[int, list[Difference]]]:
     """Yield the differences between vectors and the reference."""
-    suspects: Mapping[int, Verdict | None]
-    if len(vectors) > FEW and not missing("numba", "llvmlite"):
-        suspects = compiled_suspects(vectors, decision, semantics)
-    else:
-        suspects = dict.fromkeys(range(len(vectors)))
-    for i, compiled in suspects.items():
-        configuration = vectors[i].configuration
-        verdict = decision.implementation(*configuration, semantics)
-        if compiled not in (None, verdict):
-            raise Contradiction(f"CPython decides {verdict}, machine code {compiled}, for {configuration}")
-        answers = zip(Verdict._fields, answer_of(verdict), vectors[i].answer, strict=True)
-        differences = [Difference(field, expected, got) for field, expected, got in answers if expected != got]
-        if compiled and not differences:
-            raise Contradiction(f"machine code and CPython decide {verdict}, yet only one differs from {vectors[i]}")
-        yield i, differences
-
-
-def compiled_suspects(vectors: Sequence[Vector], decision: Decision, semantics: Semantics) -> dict[int, Verdict]:
-    """Return the compiled verdict for each vector that differs from it."""
-    import numpy as np
-
-    from hammer2_proofs.original.decision import kernel
-
-    answers = kernel.decide_all([vector.configuration for vector in vectors], semantics, decision.implementation)
-    recorded = np.array(
-        [(OUTCOMES.get(v.o, NO_OUTCOME), kernel.focus_number(v.answer[1]), v.e, v.g) for v in vectors],
-        dtype=kernel.ANSWER,
-    )
-    return {int(i): kernel.verdict_of(answers[i]) for i in np.flatnonzero(answers != recorded)}
+    for i, vector in enumerate(vectors):
+        expected = answer_of(decision.implementation(*vector.configuration, semantics))
+        answers = zip(Verdict._fields, expected, vector.answer, strict=True)
+        yield i, [Difference(field, right, got) for field, right, got in answers if right != got]
 
 
 def draw(vector: Vector, differences: Sequence[Difference]) -> list[str]:

@@ -138,9 +138,6 @@ def check(
         divert: is offered each open file, and returns whether it consumed it.
         only: the kind of all records. By default it is recognised from their keys.
         accept: the values of ``--accept``.
-
-    Raises:
-        Contradiction: the compiled and the interpreted reference disagree.
     """
     tally = Tally()
     kept = 0

@@ -54,7 +54,7 @@ class RecordKind(NamedTuple):
     path_name: Callable[[str], str]
     """Formats a msgspec path."""
     judge: Callable[[Sequence[Any], Any, Any], Iterator[tuple[int, list[Difference] | Undecided]]]
-    """Yields indices and differences in order. Records that it omits agree. Raises Contradiction."""
+    """Yields indices and differences in order. Records that it omits agree."""
     draw: Callable[[Any, list[Difference]], list[str]]
     """Draws a record and its differences."""
     identify: Callable[[Any], str | None]
@@ -67,10 +67,6 @@ class RecordKind(NamedTuple):
     """Yields what a record that agrees has left out, given the values of ``--accept``."""
     defect: Callable[[Any, Any], str | None] | None = None
     """Names the known defect that the reference shows by agreeing with a record under some semantics."""
-
-
-class Contradiction(AssertionError):
-    """Two evaluations of the reference disagree, which is a bug in this project."""
 
 
 KINDS: Final = {

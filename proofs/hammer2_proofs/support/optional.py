@@ -6,7 +6,7 @@ from typing import Final
 
 from hammer2_proofs.support import paths
 
-OPTIONAL: Final = ("numba", "llvmlite", "cvc5")
+OPTIONAL: Final = ("llvmlite", "cvc5")
 """The full install has these only on Linux and macOS."""
 FULL_INSTALL_ONLY: Final = {
     "crosshair": "crosshair-tool",

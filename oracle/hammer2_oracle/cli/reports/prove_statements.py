@@ -37,10 +37,6 @@ _ASSUMED: Final = "This assumes what other proofs show: the code equals this spe
 _BY_PARTS: Final = "The proof of each function assumes the results for the functions that it calls"
 FAMILIES: Final = {
     "equivalence": Family("The code of the quorum decision (resolve), with any set of repairs", f"{_BY_PARTS}."),
-    "induction": Family(
-        "A second specification of resolve, which is written for any number of nodes, with any set of repairs",
-        f"{_BY_PARTS}, and the other steps of this induction.",
-    ),
     "counting": Family("Facts about the sizes of sets, which the other proofs use to count votes"),
     "sizes": Family(f"Steps that extend the properties of resolve from {MAXCLUSTER} nodes to smaller clusters"),
     "completeness": Family("Whether the properties of the quorum decision (resolve) leave anything open"),
@@ -154,9 +150,6 @@ _SIZE: Final = r"(?P<size>\d+|any) (?:slot|member)s?"
 _WHAT: Final = r"(?P<what>[\w ]+)"
 _FORMS: Final = (
     _Form(rf"equivalence: {_WHAT}, {_SIZE}", "The code for {} equals its specification.", _PARTS),
-    _Form(r"induction: specification", "The second specification allows only one result.", is_lemma=True),
-    _Form(rf"induction: specified {_WHAT}, {_SIZE}", "The first specification for {} satisfies the second.", _PARTS),
-    _Form(rf"induction: {_WHAT}, {_SIZE}", "The code for {} satisfies the second specification.", _PARTS),
     _Form(r"counting: a set is.*", "A size is never negative, and is at least 1 exactly if the set has an element."),
     _Form(r"counting: a part is.*", "A subset has at most as many elements as the whole set."),
     _Form(r"counting: parts that.*", "Two subsets overlap if their sizes add up to more than that of the whole set."),

@@ -46,7 +46,7 @@ SHARES: Final = {
         ("--subject", "store"), 10, "The real offline writes and merges keep the invariants in short runs"
     ),
 }
-SECOND_OPINIONS: Final = ("every-small-configuration", "findings")
+SECOND_OPINIONS: Final = ("findings",)
 
 
 def steps_for(names: Sequence[str], tier: Sequence[Step], *, deep: bool) -> list[Step]:

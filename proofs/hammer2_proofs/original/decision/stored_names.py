@@ -1,4 +1,4 @@
-"""The stored names of the obligations of ``equivalence`` and ``induction``.
+"""The stored names of the obligations of ``equivalence``.
 
 Their names come out of lifting the decision, which takes seconds. With the stored ones, listing them or selecting
 others needs no lifting. They are used only while the sources are unchanged. Running this module renews them.
@@ -12,18 +12,17 @@ from typing import Final
 import hammer2_cluster.original.resolve
 import hammer2_spec.original.decision.resolve
 from hammer2_proofs.engines.smt.obligations import Obligation
-from hammer2_proofs.original.decision import equivalence, induction
+from hammer2_proofs.original.decision import equivalence
 from hammer2_proofs.support.paths import RESULTS
 
 STORED: Final = RESULTS / "obligation_names.json"
-FAMILIES: Final = {"equivalence": equivalence, "induction": induction}
+FAMILIES: Final = {"equivalence": equivalence}
 
 
 def _digest() -> str:
     """Hash the sources as text, because the names contain line numbers."""
     modules = (hammer2_cluster.original.resolve, hammer2_spec.original.decision.resolve, equivalence)
     files = [Path(str(module.__file__)) for module in modules]
-    files += sorted(Path(induction.__file__).parent.glob("*.py"))
     return sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
 
 

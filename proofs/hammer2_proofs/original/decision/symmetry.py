@@ -43,9 +43,8 @@ from hammer2_proofs.engines.smt.values import (
     number,
     optional,
 )
+from hammer2_proofs.original.decision.any_length import Slots, SlotsLifter
 from hammer2_proofs.original.decision.counting import implies
-from hammer2_proofs.original.decision.induction.slots import Slots, SlotsLifter
-from hammer2_proofs.original.decision.induction.specification import unneeded
 from hammer2_proofs.original.decision.inputs import any_configuration, any_quorum, any_verdict
 from hammer2_spec.original.decision.configuration import ABSENT, Slot, Verdict
 from hammer2_spec.original.semantics import Semantics
@@ -193,7 +192,7 @@ def typed(state: State) -> Truth:
 def invariant(state: State) -> Truth:
     """State the invariant of all loops: the state is ``typed``, and no total is negative."""
     totals = (total for name, total in state.names.items() if name.startswith("ttl"))
-    return conjunction(typed(state), *(less_or_equal(0, total, unneeded) for total in totals))
+    return conjunction(typed(state), *(less_or_equal(0, total, _ignored) for total in totals))
 
 
 def obligations(semantics: Semantics) -> list[Obligation]:
@@ -204,7 +203,7 @@ def obligations(semantics: Semantics) -> list[Obligation]:
     every = {**view, "flags": configuration.flags}
     votes = z3.Function("votes", z3.IntSort(), z3.IntSort())
     counts: dict[Function, Stand] = {
-        resolve.votes_for: only_for(lambda tid, **_: votes(number(tid, unneeded)), same=view, like={"tid": agreed.tid}),
+        resolve.votes_for: only_for(lambda tid, **_: votes(number(tid, _ignored)), same=view, like={"tid": agreed.tid}),
         resolve.configured_masters: only_for(lambda **_: z3.Int("configured"), same=view, like={}),
     }
     known = (*domain, POSITION >= 0)
@@ -383,3 +382,7 @@ def _result(fold: Fold, state: State) -> tuple[Any, Truth]:
         raise NotAFold(f"{fold.function.__name__} does not end in one return")
     [(_, result)] = flow.returns
     return result, lifter.defined
+
+
+def _ignored(condition: Truth, otherwise: str) -> None:
+    """Ignore a precondition, because the value's shape makes it a number."""

@@ -1,5 +1,6 @@
 """resolve is proved equal to its specification, and each injected bug is refuted by the right obligation."""
 
+import ast
 import random
 import types
 from collections import Counter
@@ -17,6 +18,7 @@ from hammer2_proofs.original.decision import equivalence
 from hammer2_proofs.original.decision.inputs import any_configuration
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Slot, validate
+from hammer2_spec.original.semantics import RESOLVE_REPAIRS, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 TEXT = Path(hammer2_cluster.original.resolve.__file__).read_text()
@@ -26,7 +28,7 @@ def with_bug(old: str, new: str) -> types.ModuleType:
     """Load resolve with one change to its source."""
     assert TEXT.count(old) == 1, old
     module = types.ModuleType("injected")
-    vars(module).update(load(TEXT.replace(old, new), f"<planted: {new}>"))
+    vars(module).update(load(TEXT.replace(old, new), f"<planted: {hash(new)}>"))
     return module
 
 
@@ -142,6 +144,44 @@ def test_injected_bug_is_refuted_by_the_expected_obligation(bug: str) -> None:
     assert culprits, f"{name} should be refuted, but {[*found]} is"
     assert all("\nreturns " in detail for detail in culprits)
     assert all(f"{name.partition(',')[0]}(" in detail for detail in culprits)
+
+
+FURTHER_BUGS = [
+    ("quorum_tid < slot", "quorum_tid <= slot"),
+    ("ttlmasters += 1", "ttlmasters += 2"),
+    ("slot.tid == tid:", "slot.tid >= tid:"),
+    ("or outranks(", "or not outranks("),
+    ("focus is None or focus_type == PfsType.SLAVE", "focus is None or focus_type == PfsType.MASTER"),
+    ("KKASSERT_L510, focus, error, flags", "KKASSERT_L510, focus, slot.error, flags"),
+    ("KKASSERT_L520, focus, error, flags", "KKASSERT_L520, focus, error, nflags"),
+    ("focus_tid = 0\n    error = 0", "focus_tid = 0\n    error = 1"),
+    ("count += 1", "count += 2"),
+    ("(slots) // 2 + 1", "(slots) // 2"),
+    ("not semantics.sound_votes", "not semantics.fresh_focus"),
+    ("nslaves == ttlslaves", "nslaves <= ttlslaves"),
+    ("flags & ~CLUSTER_ZFLAGS", "flags"),
+    ("nflags = 0\n", "nflags = 1\n"),
+    ("= quorum(slots, pfs_nmasters,", "= quorum(slots, None,"),
+    ("KKASSERT_L408, prior, 0", "KKASSERT_L408, prior, 1"),
+    ("configured_masters(slots) // 2 + 1", "min(configured_masters(slots) // 2 + 1, 3)"),
+    ("nmasters >= nquorum", "nmasters > nquorum"),
+    ("ttlslaves += 1", "ttlslaves -= 1"),
+    ("slot.error < error", "slot.error <= error"),
+    ("slot.tid > tid", "slot.tid < tid"),
+]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("old", "new"), FURTHER_BUGS)
+def test_further_bug_is_refuted_for_some_size(old: str, new: str) -> None:
+    assert old in TEXT
+    program = with_bug(TEXT, TEXT.replace(old, new, 1))
+    assert any(discharge(obligation).status is Status.REFUTED for obligation in equivalence.obligations(program))
+
+
+def test_resolve_repairs_are_the_switches_that_resolve_reads() -> None:
+    read = {node.attr for node in ast.walk(ast.parse(TEXT)) if isinstance(node, ast.Attribute)}
+    assert read & set(Semantics._fields) == {*RESOLVE_REPAIRS, "counted_masters"}
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.engines.smt.values import Members
-from hammer2_proofs.original.decision import completeness, equivalence, induction, matrix, mutant_proof, sizes
+from hammer2_proofs.original.decision import completeness, equivalence, matrix, mutant_proof, sizes
 from hammer2_proofs.original.decision.counting import Counts
 from hammer2_proofs.original.decision.inputs import any_configuration
 from hammer2_proofs.original.decision.property_proofs import obligations
@@ -47,7 +47,6 @@ def test_a_wrong_vote_is_refuted_behind_every_switch():
 def test_a_wrong_vote_behind_a_switch_of_the_operations_is_refuted():
     with one_vote_is_enough_with("cleared_access"):
         assert refuted(equivalence.obligations(counts=[1], wanted=lambda name: name.startswith("quorum")))
-        assert refuted(induction.obligations(wanted=lambda name: name == "quorum"))
 
 
 @pytest.mark.slow

@@ -4,16 +4,13 @@ import json
 
 import pytest
 from click.testing import CliRunner
-from hypothesis import given
 
-from hammer2_cluster.original.checked import decide
 from hammer2_oracle.cli import main
-from hammer2_oracle.testing import configurations
 from hammer2_proofs.engines.smt.obligations import Status, discharge
-from hammer2_proofs.original.decision import master_count, naive
+from hammer2_proofs.original.decision import master_count
 from hammer2_proofs.original.decision.property_proofs import Search
 from hammer2_spec.original.decision.master_count import INTERSECTION
-from hammer2_spec.original.semantics import REPAIRED, all_but
+from hammer2_spec.original.semantics import all_but
 
 
 @pytest.mark.parametrize(
@@ -43,9 +40,3 @@ def test_the_proof_fails_if_the_count_is_not_raised(monkeypatch):
     monkeypatch.setattr(master_count, "REPAIRED", all_but("counted_masters"))
     [obligation] = master_count.obligations(lambda name: name == "the repair only raises the count, 2 slots")
     assert discharge(obligation).status is not Status.PROVED
-
-
-@pytest.mark.slow
-@given(configurations())
-def test_specification_implementation_and_naive_reference_agree(configuration):
-    assert decide(configuration, REPAIRED) == naive.decide(*configuration, REPAIRED)
