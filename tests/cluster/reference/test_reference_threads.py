@@ -27,6 +27,7 @@ NO_LINE = Edit(
     "True",
 )
 """A client sends its requests although another one holds locks."""
+NO_RULE_OF_ORDER = Edit(f"{REFERENCE}.deadlocks:check_order", "rival is not None", "False")
 
 
 def with_indirect_blocks():
@@ -61,7 +62,7 @@ def test_a_scan_skips_no_entry_beside_a_rename():
             directory.rename(NAMES[-1], front)
 
     assert scan_beside(move_the_last_entry_to_the_front) == set()
-    with injected(NO_LINE):
+    with injected(NO_LINE, NO_RULE_OF_ORDER):
         assert scan_beside(move_the_last_entry_to_the_front) == {dirhash(NAMES[-1])}
 
 
