@@ -33,7 +33,7 @@ PROJECT = "hammer2-cluster (pyproject.toml)"
 DEVELOPMENT_GROUP = "hammer2-cluster (pyproject.toml:dev)"
 BUILD_TOOLS = frozenset({"hatchling", "editables"})
 TEST_RUNNER = frozenset({"pytest", "pytest-timeout", "pytest-xdist"})
-OPTIONAL = frozenset({"cvc5", "llvmlite", "lz4", "python-sat"})
+OPTIONAL = frozenset({"cvc5", "llvmlite", "lz4", "numpy", "python-sat"})
 """`make verify` and `make test` work without these, and without the development tools other than the test runner."""
 NOT_FOR_ORIGINAL = OPTIONAL | {"pycparser"}
 
@@ -42,7 +42,7 @@ class Scope(IntEnum):
     """A set of packages. Each includes those before it."""
 
     ORIGINAL = 1
-    """For `verify original`."""
+    """For `verify original` and `make fuzz`."""
     COMMANDS = 2
     """For every command of hammer2-cluster."""
     DEVELOPMENT = 3

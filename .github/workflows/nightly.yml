@@ -88,7 +88,7 @@ jobs:
       # The lower bounds of pyproject.toml.
       - run: python -m pip install uv
       - run: uv venv build/oldest
-      - run: uv pip install --python build/oldest --resolution lowest-direct --editable .
+      - run: uv pip install --python build/oldest --resolution lowest-direct --editable ".[provers]"
       - run: build/oldest/bin/hammer2-cluster verify
   first-run:
     runs-on: ubuntu-latest

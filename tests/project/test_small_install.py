@@ -61,7 +61,7 @@ Screen().line("done", "bold")
 
 
 def test_each_dependency_is_in_the_small_install_or_named_when_it_is_missing():
-    full = PYPROJECT["project"]["dependencies"]
+    full = [*PYPROJECT["project"]["dependencies"], *PYPROJECT["project"]["optional-dependencies"]["provers"]]
     assert set(SMALL) <= set(full)
     assert {Requirement(requirement).name for requirement in full if requirement not in SMALL} == set(
         FULL_INSTALL_ONLY.values()

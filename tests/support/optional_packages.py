@@ -26,6 +26,7 @@ PACKAGES: Final = {
     "mkdocs": "mkdocs",
     "mkdocstrings_handlers": "mkdocstrings-python",
     "mypy": "mypy",
+    "numpy": "numpy",
     "psutil": "psutil",
     "pysat": "python-sat",
     "ruff": "ruff",

@@ -144,7 +144,7 @@ def _exceptions_as_exit_status() -> Iterator[None]:
         missing = (error.name or "").partition(".")[0] if isinstance(error, ImportError) else ""
         if package := FULL_INSTALL_ONLY.get(missing):
             cause = f"this command needs {package}, which is not installed"
-            raise Ending(ExitStatus.BAD_INPUT, cause + remedy()) from None
+            raise Ending(ExitStatus.BAD_INPUT, cause + remedy(missing)) from None
         if sys.flags.optimize > 1:
             cause = "PYTHONOPTIMIZE=2 or -OO removes the docstrings that state the properties"
             raise Ending(ExitStatus.BAD_INPUT, f"{cause}; run this command without it") from None

@@ -6,21 +6,19 @@ from typing import Final
 
 from hammer2_proofs.support import paths
 
-OPTIONAL: Final = ("llvmlite", "cvc5")
-"""The full install has these only on Linux and macOS."""
+OF_THE_EXTRA: Final = {"cvc5": "cvc5", "llvmlite": "llvmlite", "numpy": "numpy", "pysat": "python-sat"}
+"""The packages of the extra ``provers``."""
 FULL_INSTALL_ONLY: Final = {
     "crosshair": "crosshair-tool",
     "fastcrc": "fastcrc",
     "greenlet": "greenlet",
     "lz4": "lz4",
-    "numpy": "numpy",
     "pycparser": "pycparser",
-    "pysat": "python-sat",
     "rich": "rich",
     "xxhash": "xxhash",
     "z3": "z3-solver",
     "zmq": "pyzmq",
-} | {name: name for name in OPTIONAL}
+} | OF_THE_EXTRA
 """The packages that requirements-oracle.txt leaves out: the name to install by the name to import."""
 NEEDS_COMPILER: Final = "needs a C compiler named cc, not installed"
 
@@ -35,6 +33,8 @@ def has_compiler() -> bool:
     return shutil.which("cc") is not None
 
 
-def remedy() -> str:
-    """Return the end of a message about a missing package. `make verify` installs only some."""
-    return "" if paths.INSTALLED else "; run `make environment`"
+def remedy(*packages: str) -> str:
+    """Return the end of a message about missing packages. `make verify` and `pip install` install only some."""
+    if not paths.INSTALLED:
+        return "; run `make environment`"
+    return "; install the extra with pip, as in `hammer2-cluster[provers]`" * bool(OF_THE_EXTRA.keys() & packages)

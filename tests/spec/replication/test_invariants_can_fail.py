@@ -10,7 +10,7 @@ import pytest
 
 from hammer2_proofs.engines.explorer import calibration
 from hammer2_proofs.replication.protocol.models import build
-from hammer2_proofs.replication.protocol.verification import DEEP, STANDARD
+from hammer2_proofs.replication.protocol.runs import DEEP, STANDARD
 from hammer2_spec.replication.protocol import failures, goals, inductive, invariants, model, tree, witnesses
 from hammer2_spec.replication.protocol.state import Client, Node, Phase, Soft, State, Sync, first_of, mixture
 from hammer2_spec.replication.protocol.tree import MIXED, Element, Tree

@@ -73,6 +73,8 @@ class Stopper:
     def __init__(self) -> None:
         self.running: list[Running] = []
         self.interrupted = False
+        self.is_settled = False
+        """Whether a failure has made the other steps needless."""
 
     @contextlib.contextmanager
     def listening(self) -> Iterator[None]:
@@ -98,6 +100,8 @@ class Stopper:
         timer.start()
         if self.interrupted:
             running.stop(signal.SIGINT, "interrupted")
+        if self.is_settled:
+            running.send(signal.SIGKILL)
         try:
             yield running
         finally:
@@ -113,6 +117,11 @@ class Stopper:
         timer = threading.Timer(GRACE_SECONDS, self._end)
         timer.daemon = True
         timer.start()
+
+    def settle(self) -> None:
+        """Kill the running steps, whose results are no longer needed."""
+        self.is_settled = True
+        self._end()
 
     def _end(self) -> None:
         for running in list(self.running):

@@ -90,6 +90,7 @@ def run_steps(
     keep: bool = False,
     cluster: DaskCluster | None = None,
     changed: bool = False,
+    ends_at_a_failure: bool = False,
     announce: Callable[[Result, str], object] = lambda *_: None,
 ) -> Run:
     """Run the steps until Ctrl-C, passing each line of their output to ``say``.
@@ -135,6 +136,11 @@ def run_steps(
             result = run_on(cluster, step, stopper, partial(say, step))
         else:
             result = process.run(step, stopper, partial(say, step), queue)
+        with announcing:
+            if stopper.is_settled:
+                return
+            if ends_at_a_failure and result.status is ExitStatus.DIFFER:
+                stopper.settle()
         ended.add(step)
         if keep:
             report(step, _as_kept(result, is_stored=store(result, before)))
@@ -144,7 +150,7 @@ def run_steps(
 
     def perform_in_turn(step: Step) -> None:
         with queue.turn_of(step):
-            if not stopper.interrupted:
+            if not (stopper.interrupted or stopper.is_settled):
                 perform(step)
 
     def show_progress() -> None:
@@ -162,7 +168,8 @@ def run_steps(
     threads = ThreadPoolExecutor(len(runnable) or 1)
     with stopper.listening(), progress_display("steps", len(runnable)) as update, threads:
         _await([threads.submit(perform_in_turn, step) for step in runnable], show_progress)
-    not_run = {step: step.obstacle or "interrupted" for step in steps if step not in done}
+    cause = "another step has failed" if stopper.is_settled else "interrupted"
+    not_run = {step: step.obstacle or cause for step in steps if step not in done}
     results = [done[step] for step in steps if step in done]
     own_cpu_seconds = time.process_time() - cpu_at_start
     return Run(results, not_run, time.monotonic() - started, repeated=repeated, own_cpu_seconds=own_cpu_seconds)

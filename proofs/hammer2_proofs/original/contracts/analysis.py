@@ -12,11 +12,10 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 import icontract
-from crosshair import core
+from crosshair import NoTracing, core
 from crosshair.condition_parser import NoEnforce
 from crosshair.enforce import EnforcedConditions, PreconditionFailed
 from crosshair.statespace import AnalysisMessage
-from crosshair.tracers import NoTracing
 from crosshair.util import UnknownSatisfiability
 
 
@@ -36,8 +35,8 @@ def analyze(checkable: core.Checkable) -> Analysis:
         nonlocal solver_gave_up
         solver_gave_up = True
 
-    # icontract makes this set at its first check. If CrossHair traced that, the set would be a slow, symbolic one.
-    icontract._checkers._IN_PROGRESS.set(set())  # noqa: SLF001 - icontract has no other way to make it
+    # CrossHair's own ``set`` makes ``a - b`` a view that follows later changes of b. A real set realizes its elements.
+    core._PATCH_REGISTRATIONS.pop(set, None)  # noqa: SLF001 - CrossHair can only add a patch
     # CrossHair catches this exception itself, and then reports the path like one that it does not support.
     watching = patch.object(UnknownSatisfiability, "__init__", note_giving_up)
     with patch.object(core, "EnforcedConditions", _Calls), watching:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping
 from functools import wraps
 from typing import Any, Final, TypeAlias
 
-from crosshair.tracers import NoTracing
+from crosshair import NoTracing
 
 from hammer2_cluster.core.outcomes import KernelAssert, KernelPanic, NullDereference
 from hammer2_cluster.original.modifying import Edited

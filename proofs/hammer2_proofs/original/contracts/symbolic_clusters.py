@@ -11,9 +11,8 @@ from inspect import Parameter, Signature
 from typing import Any
 
 import z3
-from crosshair.core import SymbolicFactory, realize, register_type
+from crosshair import NoTracing, SymbolicFactory, realize, register_type
 from crosshair.libimpl.builtinslib import ModelingDirector, PreciseIeeeSymbolicFloat, SymbolicInt
-from crosshair.tracers import NoTracing
 from crosshair.util import CrosshairUnsupported
 
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Pfs

@@ -310,12 +310,10 @@ def _split_runs(
     part: Restarts | Retries | DiskErrors | Absences | Trees | Interface,
 ) -> tuple[list[Piece], list[Piece]]:
     title, total, runs = part.runs()
-    if part in (Interface.OUTCOMES, Interface.LOSSES, DiskErrors.AIMED):
+    if part is DiskErrors.AIMED:
         sample, rest = [*runs], []
     elif isinstance(part, DiskErrors):
         sample, rest = [], [*runs]
-    elif part is Trees.SINGLE:
-        sample, rest = [*runs[::5]], [run for position, run in enumerate(runs) if position % 5]
     else:
         sample, rest = drawn_and_rest(runs, ONE_IN)
     ordered = sample + rest

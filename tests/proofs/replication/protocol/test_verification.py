@@ -8,7 +8,8 @@ from click.testing import CliRunner, Result
 
 from hammer2_proofs.engines.explorer.search import Found, search
 from hammer2_proofs.replication.protocol import verification
-from hammer2_proofs.replication.protocol.verification import Run, key, progress, protocol, recorded
+from hammer2_proofs.replication.protocol.runs import Run, progress, protocol
+from hammer2_proofs.replication.protocol.verification import key, recorded
 from hammer2_spec.replication.protocol.state import UNLIMITED
 from hammer2_spec.transition_system import Model
 from tests.support.optional_packages import needs_packages
