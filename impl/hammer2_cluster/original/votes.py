@@ -17,7 +17,7 @@ from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
 AT_THE_QUORUM = (PfsType.MASTER, PfsType.SLAVE)
 """The types that are trusted only at the tid of a majority."""
 SOFT = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE)
-"""In order of preference."""
+"""The soft types, in order of preference."""
 DECIDING_ALONE = (*SOFT, PfsType.SUPROOT)
 
 

@@ -159,7 +159,7 @@ COUNTED: Final = (msynced_means_that_all_masters_are_at_the_quorum,)
 """MSYNCED compares two counts, so its property needs exact counting."""
 _COUNTING_OPTIONS: Final = (("relevancy", 0), ("arith.solver", 2))
 _COUNTING_TACTICS: Final = ("simplify", "lia2card")
-"""They turn sums of conditions into cardinality constraints, which need no arithmetic."""
+"""These tactics turn sums of conditions into cardinality constraints, which need no arithmetic."""
 
 
 def obligations(prop: AnyProperty, semantics: Semantics, wanted: Wanted = anything) -> Iterator[Obligation]:

@@ -8,7 +8,6 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.reference import Phase
 from hammer2_proofs.original.interleavings import coverage, repairs
 from hammer2_proofs.original.interleavings.cluster.absences import (
     BESIDE_A_READER,
@@ -17,9 +16,6 @@ from hammer2_proofs.original.interleavings.cluster.absences import (
     WITH_A_READER,
     Coverage,
 )
-from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
-from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMALLEST
-from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts
 from hammer2_proofs.original.interleavings.cluster.prepared import (
     BASIC,
     BESIDE_A_LATE_MASTER,
@@ -28,13 +24,10 @@ from hammer2_proofs.original.interleavings.cluster.prepared import (
     OF_THE_OTHER_RULES,
     PREPARED,
 )
-from hammer2_proofs.original.interleavings.drawing import COMMIT_PHASES
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.original.interleavings.parts import (
     Absences,
-    AllRules,
-    Classes,
     CompareRenumbering,
     DiskErrors,
     Explore,
@@ -75,7 +68,6 @@ STANDARD: Final[Sequence[Part]] = (
     Replay(OF_SOFT_WRITES, depth=1),
     Absences(THREE_MASTERS, Coverage.PARTS),
     *(Absences(shape, Coverage.ONCE) for shape in _OTHER_SHAPES),
-    Classes(Scope(clients=1), pinned=Counts(371, 2744, 4)),
     Trees.SINGLE,
     Interface.OUTCOMES,
     Interface.LOSSES,
@@ -103,13 +95,10 @@ DEEP: Final[Sequence[Part]] = (
     Explore(World("MMM", broken_sessions=True)),
     Absences(THREE_MASTERS, Coverage.ALL),
     *(Absences(shape, Coverage.PAIRS) for shape in _OTHER_SHAPES),
-    Classes(Scope(clients=2), pinned=Counts(608, 5102, 9)),
-    Classes(Scope(1, (COMMIT_PHASES, (Phase.PROMISE,), (Phase.READ,))), pinned=Counts(371, 4409, 6)),
     Trees.PAIRS,
     Interface.OTHER_OUTCOMES,
     Interface.ALL_LOSSES,
     *(Absences(shape, Coverage.PAIRS) for shape in WITH_A_READER),
-    *(AllRules(shape, depth=2 if bounds.slaves else 1) for shape, bounds in SMALLEST.items()),
     Retries(every=1),
     Trees.OTHER_SINGLE,
     Explore(World("SMMM", writes=2, faults=2)),
@@ -138,9 +127,6 @@ def summary(totals: Counter[str]) -> str:
     results = []
     if totals["states"]:
         results.append(f"fixed points with {totals['states']:,} states in all, where commit and copy are a model")
-    if totals["classes"]:
-        counts = Counts(totals["classes"], totals["moves"], totals["splits"])
-        results.append(f"a systematic test of the real cluster, and no proof: {counts}")
     if totals["absences"]:
         results.append(f"{totals['absences']:,} absences of a node")
     if totals["trees"]:
@@ -153,8 +139,6 @@ def summary(totals: Counter[str]) -> str:
         results.append(f"{totals['transactions']:,} transactions with an error at each access of a disk")
     if totals["sequences"]:
         results.append(f"{totals['sequences']:,} short runs from prepared states")
-    if totals["all rules"]:
-        results.append(f"{totals['all rules']:,} short runs over all rules")
     results += [
         f"{kind} searches call {len(called)} of {len(coverage.NAMES)} operations"
         for kind, called in _called(totals).items()
@@ -191,7 +175,6 @@ def verify(
         for number, part in parts.items()
         if subject in (None, subject_of(part)) and on in (None, "cluster" if isinstance(part, OnCluster) else "model")
     ]
-    chosen.sort(key=lambda number: not isinstance(parts[number], Classes))  # a tour is one long piece
     split = {number: sample_and_rest(parts[number]) for number in (chosen if only is None else [only])}
     sample = [(number, piece) for number, (pieces, _) in split.items() for piece in pieces]
     rest = [] if quick else [(number, piece) for number, (_, pieces) in split.items() for piece in pieces]

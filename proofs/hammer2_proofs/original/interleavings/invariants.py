@@ -479,8 +479,11 @@ def check(now: Situation, *, shows_disks: bool = True) -> None:
     for vote in now.votes:
         check_vote(vote)
     has_soft_writes = any(node.soft_content is not None for node in now.seen.nodes)
-    for invariant in (*OF_THE_CLIENTS, *OF_SOFT_WRITES) if has_soft_writes else OF_THE_CLIENTS:
+    for invariant in OF_THE_CLIENTS:
         require(invariant, now)
+    if has_soft_writes:
+        for invariant in OF_SOFT_WRITES:
+            require(invariant, now)
     if shows_disks:
         _check_disks(now.seen.nodes, now.expected.registers, now.expected.snapshots)
 

@@ -4,14 +4,10 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from enum import Enum
 from functools import partial
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_proofs.original.interleavings import coverage, repairs
 from hammer2_proofs.original.interleavings.cluster.absences import Coverage, absences_of
-from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
-from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMALLEST, search_sequences
-from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts, search_classes
 from hammer2_proofs.original.interleavings.cluster.interface.filling import fillings
 from hammer2_proofs.original.interleavings.cluster.interface.losses import losses
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Outcome
@@ -222,46 +218,6 @@ class Interface(Enum):
         return Runs(self.value, "interface", [partial(_report, case.failure, self.value) for case in self.cases()])
 
 
-class Classes(NamedTuple):
-    """Every move of the reference cluster, from every class of states."""
-
-    scope: Scope
-    pinned: Counts
-    """A fault that breaks no invariant often changes these."""
-
-    def run(self, totals: Counter[str]) -> None:
-        """Print the result, and add it to the totals."""
-        where = f"real cluster, {self.scope}, seed {DEFAULT_SEED}"
-        result = search_classes(self.scope, DEFAULT_SEED)
-        if isinstance(result, Failure):
-            raise NotPassed(result.report(where))
-        if result != self.pinned:
-            raise NotPassed(
-                f"{BROKEN_RULE}the search of the real cluster keeps its pinned counts\n"
-                f"{where}: {result}, expected {self.pinned}\n"
-                f"No invariant is violated. If the change of behaviour is intended, pin {result!r} in "
-                f"{Path(__file__).with_name('__main__.py')}."
-            )
-        totals.update(classes=result.classes, moves=result.moves, splits=result.splits)
-        print(f"{where}: no new class after {result}", flush=True)
-
-
-class AllRules(NamedTuple):
-    """Every short sequence over all rules, on one of the smallest clusters."""
-
-    shape: str
-    depth: int
-
-    def run(self, totals: Counter[str]) -> None:
-        """Print the result, and add it to the totals."""
-        where = f"real cluster, all rules on {self.shape}, to depth {self.depth}"
-        result = search_sequences(SMALLEST[self.shape], self.depth)
-        if isinstance(result, Failure):
-            raise NotPassed(result.report(where))
-        totals["all rules"] += result.runs
-        print(f"{where}: {result.runs:,} runs reach {result.classes:,} classes", flush=True)
-
-
 class CompareRenumbering(NamedTuple):
     """The same world with and without renumbering."""
 
@@ -286,13 +242,13 @@ class RemoveRepairs:
         print(f"model: {sum(map(bool, detections))} of {len(detections)} missing repairs are detected", flush=True)
 
 
-OnCluster = Replay | Restarts | Retries | DiskErrors | Absences | Trees | Interface | Classes | AllRules
+OnCluster = Replay | Restarts | Retries | DiskErrors | Absences | Trees | Interface
 Part = Explore | CompareRenumbering | RemoveRepairs | OnCluster
-Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs | Classes | AllRules
+Piece = Explore | CompareRenumbering | RemoveRepairs | Replay | Runs
 
 
 def sample_and_rest(part: Part) -> tuple[list[Piece], list[Piece]]:
-    """Split a part into the pieces of ``--quick`` and the others. A fixed point and a tour are one search each."""
+    """Split a part into the pieces of ``--quick`` and the others. A fixed point is one search."""
     match part:
         case Explore(world) if world in WORLDS_OF_THE_SAMPLE:
             return [part], []

@@ -7,7 +7,7 @@ The marks that it leaves are compared with those of ``mark_model``. Nothing here
 from hammer2_cluster.original import votes
 from hammer2_cluster.original.resolve import resolve
 from hammer2_proofs.original.votes import mark_model, outlines
-from hammer2_proofs.original.votes.outlines import STEPS, Step
+from hammer2_proofs.original.votes.outlines import STEPS, PendingWrite
 from hammer2_spec.original.decision.configuration import ABSENT, Slot
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.original.votes import marks
@@ -122,7 +122,7 @@ def _lacking(s: Situation, used: set[int]) -> set[int]:
     return {i for nodes in _groups(s) if nodes & used and s.call in MARKING for i in nodes - used}
 
 
-def _is_given_up(s: Situation, step: Step, disconnected: set[int]) -> bool:
+def _is_given_up(s: Situation, step: PendingWrite, disconnected: set[int]) -> bool:
     """membership._is_given_up. The cluster has an error and no member, or ``settle_write`` takes its soft masters."""
     present = {i for i, slot in enumerate(step.slots) if slot.present}
     if s.error and not present and s.call not in CREATIONS:

@@ -49,7 +49,7 @@ class Disk:
     """A node's stored copy of the PFS."""
 
     tid: int
-    """That of the root."""
+    """The tid of the root."""
     file_tid: int
     content: bytes
 
@@ -74,7 +74,7 @@ class Nodes:
         self.remounted: set[int] = set()
         """The nodes that have been remounted in this step."""
         self.unretired: set[int] = set()
-        """Those of them whose old chains the port has not retired."""
+        """The remounted nodes whose old chains the port has not retired."""
 
     # Faults
 

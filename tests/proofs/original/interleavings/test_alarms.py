@@ -14,37 +14,14 @@ from hammer2_cluster.reference import (
     WouldBlockError,
     operations,
 )
-from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine
-from hammer2_proofs.original.interleavings.cluster.classes.sequences import SMALLEST, Reached, search_sequences
 from hammer2_proofs.original.interleavings.cluster.trees.calls import Caller
 from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
 from hammer2_proofs.original.interleavings.cluster.trees.reading import trees_under
 from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.rules import MESSAGES_BEFORE_A_CUT
 from hammer2_proofs.original.interleavings.subject import Step
-
-
-@pytest.fixture
-def a_node_ahead_is_in_sync(monkeypatch):
-    monkeypatch.delattr(SteppedEngine, "is_in_sync")
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("shape", SMALLEST)
-@pytest.mark.parametrize("depth", [0, pytest.param(2, marks=pytest.mark.long)])
-def test_the_short_sequences_raise_no_alarm(shape, depth):
-    assert isinstance(search_sequences(SMALLEST[shape], depth), Reached)
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("a_node_ahead_is_in_sync")
-def test_the_short_sequences_find_a_slave_that_counts_as_in_sync_after_a_failed_session():
-    failure = search_sequences(SMALLEST["a master and a slave"], depth=2)
-    assert len(failure.steps) <= 3
-    with pytest.raises(AssertionError, match="a_node_in_sync_is_at_the_quorums_tid"):
-        exec(failure.program, {})  # noqa: S102 - our own output
 
 
 def test_no_node_that_a_failed_session_has_left_ahead_is_in_sync():

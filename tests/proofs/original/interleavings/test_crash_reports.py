@@ -35,7 +35,7 @@ def crashing_commit(monkeypatch):
 
 
 @pytest.mark.usefixtures("crashing_commit")
-@pytest.mark.parametrize("kind", [command.Replay, command.Absences, command.Classes, command.Trees, command.Interface])
+@pytest.mark.parametrize("kind", [command.Replay, command.Absences, command.Trees, command.Interface])
 def test_a_part_on_the_real_cluster(kind):
     sample, rest = command.sample_and_rest(next(part for part in command.STANDARD if isinstance(part, kind)))
     with pytest.raises(command.NotPassed) as refuted:

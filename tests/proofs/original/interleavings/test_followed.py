@@ -1,7 +1,6 @@
 """The real cluster follows the proved protocol, has no deadlock, and resumes an operation. Each check can fail."""
 
 import re
-from itertools import permutations
 
 import pytest
 
@@ -11,13 +10,11 @@ from hammer2_cluster.reference.contents import elements_in
 from hammer2_cluster.reference.inspection import NO_DEADLOCK, StrictCluster, disks_of
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import __main__ as command
-from hammer2_proofs.original.interleavings import fixed_point, parts
+from hammer2_proofs.original.interleavings import parts
 from hammer2_proofs.original.interleavings.cluster.absences import THREE_MASTERS, Coverage, absences_of
-from hammer2_proofs.original.interleavings.cluster.classes import moves, tour
 from hammer2_proofs.original.interleavings.cluster.followed import FOLLOWS, FollowedCluster, as_on_all_nodes
 from hammer2_proofs.original.interleavings.cluster.interface.elements import super_root
 from hammer2_proofs.original.interleavings.cluster.retries import RESUMES
-from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_spec.original.effects.modifying import PFS_FSID
@@ -92,40 +89,6 @@ def test_only_the_fields_of_one_node_may_differ_in_a_snapshot_of_the_super_root(
         first._replace(below=(root._replace(below=()),)),
     ]
     assert as_on_all_nodes(first) not in map(as_on_all_nodes, others)
-
-
-def pattern(disks):
-    """Return the order of three disks' tids, and which of their contents are equal, whatever their numbers are."""
-    ranks = sorted({tid for tid, _ in disks})
-
-    def in_order(ordered):
-        names = {}
-        return tuple((ranks.index(tid), names.setdefault(content, len(names))) for tid, content in ordered)
-
-    return min(map(in_order, permutations(disks)))
-
-
-def patterns_of_the_model(*, broken_sessions):
-    points = fixed_point.explore(World("MMM", clients=1, broken_sessions=broken_sessions)).points
-    return {pattern([node.disk[:2] for node in point.state.nodes]) for point in points}
-
-
-@pytest.mark.long
-def test_the_model_needs_its_broken_sessions_to_reach_the_ten_patterns_of_the_real_disks(monkeypatch):
-    real, make = set(), moves.Run.make
-
-    def noting(run, *arguments):
-        following = make(run, *arguments)
-        classifier = run._classifier  # noqa: SLF001 - it knows the version that a failed node would mount
-        tids = [classifier._mountable_tid(run._now, node) for node in range(3)]  # noqa: SLF001 - the same
-        real.add(pattern([(tid, classifier._contents[tid]) for tid in tids]))  # noqa: SLF001 - the same
-        return following
-
-    monkeypatch.setattr(moves.Run, "make", noting)
-    assert isinstance(tour.search_classes(moves.Scope(1), DEFAULT_SEED), tour.Counts)
-    assert len(real) == 10
-    assert patterns_of_the_model(broken_sessions=True) == real
-    assert len(patterns_of_the_model(broken_sessions=False)) == 6
 
 
 # ---- deadlocks

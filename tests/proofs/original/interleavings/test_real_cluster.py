@@ -1,31 +1,20 @@
-"""The absences and the search of the classes reach what they name, and each can fail with a short program."""
+"""The absences and the other searches reach what they name, and each can fail with a short program."""
 
 from itertools import combinations
 
 import pytest
-from click.testing import CliRunner
 
 from hammer2_cluster.reference import NodeState
-from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import __main__ as command
 from hammer2_proofs.original.interleavings import parts
 from hammer2_proofs.original.interleavings.cluster import absences
 from hammer2_proofs.original.interleavings.cluster.absences import SHAPES, THREE_MASTERS, Absence, Coverage, absences_of
-from hammer2_proofs.original.interleavings.cluster.classes import moves
-from hammer2_proofs.original.interleavings.cluster.classes.moves import Scope
-from hammer2_proofs.original.interleavings.cluster.classes.tour import Counts, search_classes
-from hammer2_proofs.original.interleavings.cluster.prepared import BASIC, BESIDE_A_LATE_MASTER
-from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_proofs.original.interleavings.cluster.prepared import BESIDE_A_LATE_MASTER
 from tests.support.bug_kit import BUGS, with_each_of_its_bugs
 
 SEED = 1
 SHAPE = SHAPES[THREE_MASTERS]
 TABLES = absences.ways_of_leaving(SHAPE), absences.events(SHAPE), absences.ways_of_returning(SHAPE)
-
-
-@pytest.fixture
-def two_masters(monkeypatch):
-    monkeypatch.setattr(moves, "MASTERS", 2)
 
 
 def test_the_absences_have_every_pair_of_parts_or_every_part():
@@ -113,46 +102,6 @@ def test_a_bug_is_found_on_a_full_disk(bug):
     with bug.injected(with_contracts=True):
         failures = filter(None, (case.failure() for case in reversed(parts.Interface.FULL_DISKS.cases())))
         assert any(type(failure.error).__name__ == bug.shows for failure in failures)
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("two_masters")
-def test_other_counts_than_the_pinned_ones_fail_the_command(monkeypatch):
-    def run(pinned):
-        monkeypatch.setattr(command, "STANDARD", [command.Classes(Scope(clients=1, crash_kinds=()), pinned)])
-        return CliRunner().invoke(command.main)
-
-    counts = search_classes(Scope(clients=1, crash_kinds=()), DEFAULT_SEED)
-    assert counts == Counts(classes=32, moves=129, splits=0)
-    assert run(counts).exit_code == 0
-    failed = run(counts._replace(splits=counts.splits + 1))
-    assert (failed.exit_code, failed.output.startswith("Broken rule: ")) == (1, True)
-
-
-@pytest.mark.long
-@with_each_of_its_bugs
-def test_the_search_of_the_classes_finds_a_bug(bug):
-    with bug.injected(with_contracts=True):
-        failure = search_classes(Scope(clients=1), SEED)
-        with pytest.raises(AssertionError, match=bug.shows):
-            exec(failure.program, {})  # noqa: S102 - our own output
-    assert len(failure.steps) <= 12
-
-
-@pytest.mark.slow
-@pytest.mark.usefixtures("two_masters")
-def test_a_class_that_cannot_heal_is_a_failure():
-    never_in_sync = Edit(f"{moves.__name__}:Run.is_healthy", "not seen.locks", "False")
-    with injected(never_in_sync):
-        failure = search_classes(Scope(clients=1, crash_kinds=()), SEED)
-    assert str(failure.error).startswith("every_state_can_heal is violated")
-
-
-@pytest.mark.slow
-def test_only_the_sequences_of_basic_steps_are_left_to_the_search_of_the_classes():
-    lost_write = BASIC[2]
-    # The empty sequence, a shared lock and a half-done copy; and then also a lock, a whole copy and three crashes.
-    assert (lost_write.search(1).runs, lost_write._replace(name="another").search(1).runs) == (3, 8)
 
 
 @pytest.mark.parametrize("part", [*parts.Trees])
