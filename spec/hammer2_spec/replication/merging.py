@@ -41,12 +41,12 @@ class Verdict(Enum):
     """The quorum's file stays, the written content gets a name of its own, and the user is told."""
 
 
-def base_of(name: bytes, seen: Mapping[bytes, SomeContent], shown: SomeContent) -> SomeContent:
+def base_of(name: bytes, seen: Mapping[bytes, SomeContent], no_file: SomeContent) -> SomeContent:
     """Return the base of a write: the content that its writer last read or wrote under the name.
 
-    Background work changes the content that the node shows. So that counts only for a writer without such a memory.
+    A writer that has seen none can only create a file. What the node shows may have arrived unseen, so it never counts.
     """
-    return seen.get(name, shown)
+    return seen.get(name, no_file)
 
 
 def covered(ids: Sequence[Hashable], mark: Hashable) -> int:

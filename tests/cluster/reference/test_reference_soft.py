@@ -54,6 +54,26 @@ def test_a_write_replaces_the_content_that_its_lock_has_shown(cluster):
     assert cluster.entries(0) == cluster.entries(SOFT_MASTER) == {b"file": b"hard", copy: b"soft"}
 
 
+@pytest.mark.parametrize("reads", ["never", "before", "after"])
+def test_a_write_replaces_only_what_its_client_has_read(cluster, reads):
+    def read():
+        with cluster.lock(soft=SOFT_MASTER, shared=True) as file:
+            return file.data
+
+    if reads == "before":
+        read()
+    with cluster.lock(1) as hard:
+        hard.modify(b"theirs")
+    assert cluster.resync(SOFT_MASTER)
+    if reads == "after":
+        read()
+    for content in (b"draft", b"mine"):
+        with cluster.lock(soft=SOFT_MASTER) as file:
+            file.modify(content)
+    cluster.merge(SOFT_MASTER)
+    assert sorted(cluster.entries(0).values()) == ([b"mine"] if reads == "after" else [b"mine", b"theirs"])
+
+
 @pytest.mark.parametrize(
     ("strike", "error"),
     [

@@ -12,6 +12,8 @@ TOO_OLD: Final = (
     "its image is too old to be compared with the others; put the node's newer image back, "
     "or save its files with 'store rescue', move it away and replace the node"
 )
+RECEIPT_FILE: Final = "receipt"
+"""In a client's directory: the last write that was acknowledged to it."""
 
 
 class Evidence(NamedTuple):
@@ -21,13 +23,13 @@ class Evidence(NamedTuple):
     """The highest tid on a master. A session waits for that master's promise."""
     committed: int = 0
     """The highest tid known to be committed. No older version is served."""
-    witness: int = 0
-    """A node with the receipt for it."""
+    witness: int | None = 0
+    """A node with the receipt for it, or None if only the client has one."""
 
     def require(self, tid: int) -> None:
         """Raise DivergedError if serving this version would lose a committed one."""
         if tid < self.committed:
-            raise refusal(self.witness, "the usable masters lack")
+            raise _rollback() if self.witness is None else refusal(self.witness, "the usable masters lack")
 
 
 class Observed(NamedTuple):
@@ -76,6 +78,29 @@ def examine(nodes: Mapping[int, History], strays: Collection[int] = ()) -> Evide
     newest = max((node.tid for node in nodes.values() if node.is_master), default=0)
     committed, witness = max(((receipt.tid, number) for number, receipt in receipts.items()), default=(0, 0))
     return Evidence(newest, committed, witness)
+
+
+def is_wholly_restored(nodes: Mapping[int, History], masters: int, acknowledged: int) -> bool:
+    """Return whether several masters are all present, and lack a client's write. One restored image cannot do that."""
+    lacking = [node for node, held in nodes.items() if held.is_master and held.tid and held.lacks(acknowledged)]
+    return len(lacking) == masters > 1
+
+
+def with_own_write(evidence: Evidence, nodes: Mapping[int, History], masters: int, acknowledged: int) -> Evidence:
+    """Add the tid of a write that was acknowledged to the client. Raises DivergedError if a later version lacks it."""
+    if is_wholly_restored(nodes, masters, acknowledged):
+        return evidence
+    if any(held.is_master and held.tid >= acknowledged and held.lacks(acknowledged) for held in nodes.values()):
+        raise _rollback()
+    return evidence._replace(committed=acknowledged, witness=None) if acknowledged > evidence.committed else evidence
+
+
+def _rollback() -> DivergedError:
+    return DivergedError(
+        "the usable masters lack a write that was acknowledged to this client: an image was restored from a backup; "
+        "bring back a master or an image that has it, "
+        f"or give it up by removing the file '{RECEIPT_FILE}' from the store's directory"
+    )
 
 
 def refusal_as_too_old(node: int) -> DivergedError:

@@ -28,8 +28,9 @@ class Conflict(NamedTuple):
 
     def __str__(self) -> str:
         if self.copy is None:
-            return f"{shown(self.name)} was not removed, because the masters' version may be newer"
-        return f"{shown(self.name)} was changed on both sides; the soft master's version is {shown(self.copy)}"
+            return f"{shown(self.name)} was not removed, because the soft writer had not read the masters' version"
+        cause = "was changed on both sides, or not read first"
+        return f"{shown(self.name)} {cause}; the soft master's version is {shown(self.copy)}"
 
 
 class Unread(NamedTuple):

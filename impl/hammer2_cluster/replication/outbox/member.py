@@ -135,6 +135,8 @@ class Member(ABC):
         def work(volume: Volume) -> Result:
             view = SoftView(volume)
             mount_directly(volume, view, ClusterFlag.RDSOFT)
+            if volume.doubt:
+                raise DamagedError(f"node {self.node}: {view.remedy}")
             return look(view)
 
         with self._disk_errors():

@@ -2,14 +2,12 @@
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
-from typing import Final
+from typing import Final, Protocol
 
 from hammer2_cluster.core import host
-from hammer2_cluster.core.errors import DamagedError, NotFoundError
+from hammer2_cluster.core.errors import NotFoundError
 from hammer2_cluster.replication.outbox.batches import SoftView, pieces_of
 from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, Digest
-from hammer2_cluster.replication.outbox.forgotten import ForgottenNames
 
 MAX_ONLINE_NAMES: Final = 10_000
 """The latest names that only the cluster's own methods have used. Every client of the store pays for these."""
@@ -31,7 +29,6 @@ class ClusterMemory:
         self._mutex: Final = host.current().lock()
         self._online: Final = OrderedDict[bytes, bytes]()
         self._soft: Final = OrderedDict[bytes, _Digests]()
-        self._forgotten: Final = ForgottenNames()
 
     @property
     def is_recording(self) -> bool:
@@ -57,9 +54,7 @@ class ClusterMemory:
         self._online[name] = digest
         self._online.move_to_end(name)
         if len(self._online) > MAX_ONLINE_NAMES:
-            oldest = next(iter(self._online))
-            self._forgotten.add(oldest, [self._online[oldest]])
-            del self._online[oldest]
+            self._online.popitem(last=False)
 
     def set_soft(self, name: bytes, node: int, digest: bytes) -> _Digests:
         """Record a read or a write of a soft member, and return all that was seen under the name."""
@@ -69,9 +64,7 @@ class ClusterMemory:
             self._soft.move_to_end(name)
             self._online.pop(name, None)
             if len(self._soft) > MAX_SOFT_NAMES:
-                oldest = next(iter(self._soft))
-                self._forgotten.add(oldest, self._soft[oldest].values())
-                del self._soft[oldest]
+                self._soft.popitem(last=False)
             return digests
 
     def digests_of(self, name: bytes) -> _Digests:
@@ -79,7 +72,7 @@ class ClusterMemory:
         with self._mutex:
             if name in self._soft:
                 return self._soft[name]
-            digest = self._online.get(name) or self._forgotten.base_of(name)
+            digest = self._online.get(name)
             return {} if digest is None else {_ONLINE: digest}
 
     def names(self) -> set[bytes]:
@@ -92,38 +85,40 @@ class ClusterMemory:
         digests = self.digests_of(name).copy().values()
         return next((digest for digest in reversed(digests) if digest != UNREADABLE), None)
 
-    def is_seen_only_online(self, name: bytes) -> bool:
-        """Return whether the cluster has read or changed a name, and no soft member has since."""
-        return self.digests_of(name).keys() == {_ONLINE}
 
-    def forget_if_damaged(self, name: bytes, view: SoftView) -> None:
-        """Let the next write take the place and the base of a pending one that nobody can read."""
-        try:
-            if any(view.writes_to(name)):
-                with suppress(NotFoundError):
-                    for _ in pieces_of(view.replicas, view.find(name)):
-                        pass
-        except DamagedError:
-            self.changed(name, view.digest_of(name))
+class Record(Protocol):
+    """The digests that earlier programs have seen on a soft member."""
+
+    def get(self, name: bytes) -> bytes | None:
+        """Return the digest for a name, if there is one."""
+
+    def set(self, name: bytes, digest: bytes) -> None:
+        """Store the digest for a name."""
 
 
 class SharedMemory(Mapping[bytes, bytes]):
-    """One soft writer's memory, above that of its cluster. A program may take a new handle for every call."""
+    """One soft writer's memory, above its cluster's and the record. A program may take a new handle for each call."""
 
-    def __init__(self, cluster: ClusterMemory, node: int) -> None:
+    def __init__(self, cluster: ClusterMemory, node: int, record: Record) -> None:
         cluster.soft_nodes.add(node)
         self._cluster: Final = cluster
         self._node: Final = node
+        self._record: Final = record
         self._own: Final = OrderedDict[bytes, tuple[_Digests, bytes]]()
 
     def __getitem__(self, name: bytes) -> bytes:
         shared = self._cluster.digests_of(name)
         seen_with, digest = self._own.get(name, (None, NO_FILE))
-        return digest if seen_with is shared else shared.get(self._node) or shared[_ONLINE]
+        if seen_with is shared:
+            return digest
+        if base := shared.get(self._node) or shared.get(_ONLINE) or self._record.get(name):
+            return base
+        raise KeyError(name)
 
     def __setitem__(self, name: bytes, digest: bytes) -> None:
         self._own[name] = self._cluster.set_soft(name, self._node, digest), digest
         self._own.move_to_end(name)
+        self._record.set(name, digest)
         if len(self._own) > MAX_SOFT_NAMES:
             self._own.popitem(last=False)
 

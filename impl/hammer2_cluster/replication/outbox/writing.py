@@ -145,15 +145,17 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
     holder, replaced = next(view.writes_to(name), (None, None))
     old_inode = view.inode_of(replaced or {})
     shown = view.digest_of(name)
-    base = base_of(name, seen, shown)
+    base = base_of(name, seen, NO_FILE)
     if shown not in (base, UNREADABLE) and _shows_stamp(view, name, base):
         base = shown  # a digest also fits the same content in other blocks, and every release can merge it
     if holder is not None and old_inode is None and shown == NO_FILE:
         base = NO_FILE  # the write that created the file is lost
     elif file is None and base == NO_FILE:
-        base = UNREADABLE  # the file has appeared since, so the merge must report that it stays
+        base = UNREADABLE  # the writer has not seen the file, so the merge must report that it stays
     if old_inode is not None and base != shown:
-        replaced = old_inode = None  # another writer's, so both are merged
+        if old_inode.type != SUPERSEDED and view.hash_of(deref(replaced)) != UNREADABLE:
+            replaced = None  # another writer's, so both are merged
+        old_inode = None  # one that nobody can read gives up its place, but does not pass its base on
     batch = view.open_batch
     if batch is None or (batch == holder and replaced is None):
         batch = _new_batch(view, batch_id)

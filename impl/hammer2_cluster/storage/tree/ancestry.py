@@ -90,6 +90,15 @@ class History(NamedTuple):
         records = self._records(node, held)
         return records is not None and not may_overwrite(*records)
 
+    def lacks(self, write: int) -> bool:
+        """Return whether this version is known not to contain the write with this tid."""
+        if self.tid < write:
+            return True
+        ancestry = _unpack(self.ancestry, self.tid)
+        if ancestry is None or write < ancestry.listed_from:
+            return False
+        return not any(first <= write <= last for first, last in ancestry.sessions)
+
     def cannot_tell(self, node: int, held: "History") -> bool:
         """Return whether ``lacks_by_ancestry`` holds only because a node is too old, and nothing shows a fork."""
         records = self._records(node, held)

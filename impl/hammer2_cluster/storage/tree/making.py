@@ -107,9 +107,9 @@ def _unsettled_header(found: Generations, chosen: VolumeHeader) -> VolumeHeader:
     generation = mounting.unsettled_vote(found.slots, chosen.generation)
     if generation != mounting.NONE:
         return found.headers[generation]
-    if chosen.nodes == 1:  # the store's only disk is failing, so its remains are the best there is
+    if chosen.nodes == 1:  # no other node can outvote it, and the other copy shows that nothing is newer
         return chosen
-    raise BadVolumeError(found.doubt or "a copy of its newest volume header can be neither read nor written")
+    raise BadVolumeError("a copy of its newest volume header can be neither read nor written")
 
 
 async def open_volume(
@@ -144,21 +144,17 @@ async def open_volume(
     if before_undoing is not None and found.newest.mirror_tid > latest_tid:
         await before_undoing(Volume(device, found.newest, hmp))
     header = found.current(confirmed_tid, latest_tid)
-    if found.doubt and must_settle:
-        raise BadVolumeError(found.doubt)
-    is_settled = not found.doubt
+    found.require_certain()
+    is_settled = True
     try:
-        if is_settled:
-            await _settle(device, found, header)
+        await _settle(device, found, header)
     except WriteError:
         if must_settle:
             raise
         is_settled = False
-    if not is_settled:
         header = _unsettled_header(found, header)
     volume = Volume(device, header, hmp, name, waiting)
     volume.is_settled = is_settled
-    volume.unreadable = volume.doubt = found.doubt
     volume.highest_tid = found.highest_tid
     await volume.freemap.load(device, header)
     await find_super_root(volume)

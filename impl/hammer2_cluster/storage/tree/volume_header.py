@@ -220,6 +220,12 @@ class Generations:
         except ordinary(ValueError) as error:
             raise BadVolumeError(str(error)) from None
 
+    def require_certain(self) -> None:
+        """Raise BadVolumeError if the newest generation may be lost. Only a rescue reads such a volume."""
+        if self.doubt:
+            remedy = "save its files, which may be outdated, with 'store rescue'"
+            raise BadVolumeError(f"{self.doubt}; {'replace the node, or ' if self.newest.nodes > 1 else ''}{remedy}")
+
     def current(self, confirmed_tid: int, latest_tid: int = ANY_TID) -> VolumeHeader:
         """Choose the current header, given the cluster's highest confirmed tid and this node's latest known tid."""
         tid = self.newest.mirror_tid

@@ -11,6 +11,7 @@ from typing import Final, Self, TypeVar
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import is_interruption, ordinary
 from hammer2_cluster.core.streams import Target, write_all
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.errors import ClusterError, DamagedError, NotFoundError, StoreError
 from hammer2_cluster.replication.outbox.batches import SoftView
 from hammer2_cluster.storage.device.device import Device, DeviceError
@@ -20,7 +21,7 @@ from hammer2_cluster.storage.files.file_data import Hole
 from hammer2_cluster.storage.files.kept import RescueView
 from hammer2_cluster.storage.files.view import Listing, View
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError
+from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
 from hammer2_cluster.store.api.arguments import check_name_length, within_memory
 from hammer2_cluster.store.api.client.connection import peek
 from hammer2_cluster.store.api.client.dropped import close_when_dropped
@@ -223,6 +224,8 @@ class Rescue(Reader):
             if isinstance(self._device, PinnedNode):
                 self._device.pin()
             self._volume: Final = peek(self._device, NOTHING_CONFIRMED)
+            if not older_copies:
+                at_once(generations(self._device)).require_certain()
             self._version: Final = self._undisturbed(lambda: _view_of(self._volume, older_copies=older_copies))
         except BaseException as error:
             self.close()
@@ -230,6 +233,8 @@ class Rescue(Reader):
                 raise StoreError(f"{image}: {error}") from None
             raise
         self.tid: Final = self._version.tid
+        self.doubt: Final = self._volume.doubt
+        """Why the image may have lost its last change, or the empty string."""
 
     def pending(self) -> list[str]:
         """Return the names that show the pending writes or removals of a soft master."""

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
-from functools import partial
 from typing import Final, NamedTuple, TypeVar
 
 from hammer2_cluster.core.deadline import Deadline
@@ -15,6 +14,7 @@ from hammer2_cluster.store.api.client.operation import Operation, SharedConnecti
 from hammer2_cluster.store.api.client.soft_access import ConnectedMember, SoftOperation
 from hammer2_cluster.store.api.content import Content, files_of
 from hammer2_cluster.store.api.reader import Name, Reader, decoded, encoded, sought
+from hammer2_cluster.store.api.storage.records import SeenFile
 
 Result = TypeVar("Result")
 
@@ -64,7 +64,7 @@ class SoftMember(Reader):
             node in shared.memory.soft_nodes and shared.is_healing
         ):  # neither wait for the healer, nor end its work
             self._read(timeout, lambda _: None, is_urgent=True)
-        self._seen: Final = SharedMemory(shared.memory, node)
+        self._seen: Final = SharedMemory(shared.memory, node, SeenFile(shared.connection.media, node))
 
     def close(self) -> None:
         """Do nothing. The images stay open until the cluster is closed."""
@@ -83,13 +83,8 @@ class SoftMember(Reader):
             super()._copy(name, write, label, timeout)
 
     def _write(self, name: bytes, file: NewFile | None) -> None:
-        def write(turn: Operation) -> None:
-            member = ConnectedMember(turn, self.node)
-            if self._shared.memory.is_seen_only_online(name):
-                member.read(partial(self._shared.memory.forget_if_damaged, name))
-            member.write(name, file, self._seen)
-
-        SoftOperation(self._shared, self.node, is_urgent=True).write(write)
+        operation = SoftOperation(self._shared, self.node, is_urgent=True)
+        operation.write(lambda turn: ConnectedMember(turn, self.node).write(name, file, self._seen))
 
     def put(
         self, name: Name, data: Content, *, timeout: float | None = None, progress: Callable[[int], None] | None = None
@@ -99,7 +94,8 @@ class SoftMember(Reader):
         A merge lets it replace only its base: the content that this object, or else another of the same cluster, last
         read or wrote under the name. A later change through the cluster itself takes the place of both; after a partial
         ``write``, no content counts until the file is read again. Without any of these, the base is the content that
-        the cluster has last read, or else the file that the node shows now.
+        the cluster has last read, or else the last that a program or command in the same directory has read or
+        written on this node. Without a base, it replaces no file.
 
         Args:
             name: as for ``Cluster.put``.
@@ -122,7 +118,7 @@ class SoftMember(Reader):
         self._deadline(timeout).run(put)
 
     def remove(self, name: Name, *, timeout: float | None = None) -> None:
-        """Remove a file, on this node alone.
+        """Remove a file, on this node alone. A merge removes only its base; see ``put``.
 
         Args:
             name: the file's name.

@@ -3,6 +3,7 @@
 import io
 import json
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -38,18 +39,36 @@ def _standard_output() -> Target:
     return sys.stdout.buffer
 
 
+def _tell_doubt(reader: Reader) -> None:
+    if isinstance(reader, Rescue) and reader.doubt:
+        complain(f"the last change may be missing: {reader.doubt}")
+
+
 def copy_out(reader: Reader, directory: Path, name: str, file: Path | None, label: str | None) -> None:
     """Write a file of the store to ``file``, or to standard output."""
+    _tell_doubt(reader)
     snapshot = None if label is None else name_of(label)
-    with byte_progress("get", reader.size(name_of(name), snapshot=snapshot)) as counter:
+    try:
+        size = reader.size(name_of(name), snapshot=snapshot)
+    except NotFoundError:
+        reader.get(name_of(name), snapshot=snapshot)  # fails too, and a soft member records that no file was seen
+        raise
+
+    def download(target: Target, flush: Callable[[], None]) -> None:
+        def advance(count: int) -> None:
+            flush()  # a content that cannot be delivered must not count as seen
+            counter.advance(count)
+
+        reader.download(name_of(name), target, snapshot=snapshot, progress=advance)
+
+    with byte_progress("get", size) as counter:
         if file is None or file == Path("-"):
-            reader.download(name_of(name), _standard_output(), snapshot=snapshot, progress=counter.advance)
-            sys.stdout.buffer.flush()
+            download(_standard_output(), sys.stdout.buffer.flush)
             with suppress(io.UnsupportedOperation):  # a program has put another object in its place
                 sync_output(sys.stdout.fileno())
         else:
             with complete(file, directory) as target:
-                reader.download(name_of(name), target, snapshot=snapshot, progress=counter.advance)
+                download(target, target.flush)
 
 
 def _is_hidden(name: bytes, view: SoftView) -> bool:
@@ -76,6 +95,7 @@ def _advice_for_one_node(listing: Listing, label: str | None, view: View) -> lis
 
 def show_listing(reader: Reader, label: str | None, json_fields: dict[str, object] | None) -> ExitStatus:
     """Print the files, as JSON if there are fields for it. Damage is named, and makes the status 1."""
+    _tell_doubt(reader)
     listing = reader.listing(snapshot=None if label is None else name_of(label))
     sizes, damaged, is_complete = listing
     if json_fields is None:

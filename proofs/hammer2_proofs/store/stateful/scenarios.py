@@ -174,6 +174,8 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
     "rot_block": {"node": _NODES, "zone": (*ZONES, "tree"), "which": range(64)},
     "back_up": {"node": _NODES},
     "restore": {"node": _NODES},
+    "restore_unseen": {"node": _NODES, "client": _CLIENTS},
+    "lose_headers": {"node": _NODES},
     "status": {"client": _CLIENTS, "is_open": _EITHER},
     "status_between_puts": {"client": _CLIENTS},
     "command": {"client": _CLIENTS, "name": ("get", "fsck", "rescue"), "file": _NAMES, "node": _NODES},
@@ -405,6 +407,7 @@ def rotting_blocks(scene: Scene) -> None:
     scene.add("command", "read", "download", "fail", "glitch", "aim")
     scene.add("resync", "replace", "change", "status", "idle")
     scene.end_faults()
+    scene.add("lose_headers")
 
 
 def restored_backup(scene: Scene) -> None:
@@ -416,6 +419,8 @@ def restored_backup(scene: Scene) -> None:
     scene.add("restore")
     scene.add("read", "command", "status")
     scene.add("change", "resync")
+    scene.add("restore_unseen")
+    scene.add("lose_headers")
 
 
 def deleted_image(scene: Scene) -> None:
@@ -722,6 +727,9 @@ def soft_writes(scene: Scene) -> None:
             scene.add("cut_power", "cut_power", "glitch", "aim", "interrupt", *scene.faults, node=node)
 
     scene.add("soft_write", "rival_put")
+    if scene.pick(_EITHER):  # the next writer is a new process, whose node shows a file that it may never have read
+        scene.add("merge")
+        scene.add("reopen")
     for _ in range(3):
         if is_offline := scene.pick((False, False, True)):
             for master in range((scene.setup.masters + 1) // 2):
@@ -734,7 +742,7 @@ def soft_writes(scene: Scene) -> None:
             scene.end_faults()
         perhaps_a_fault()
         scene.add("merge", "merge", "merge", "resync", "replace", "idle", node=soft_node)
-        scene.add("soft_read", "rival_put")
+        scene.add("soft_read", "rival_put", "reopen")
     scene.end_faults()
     scene.add("soft_write")  # the later scenarios meet a pending write
 

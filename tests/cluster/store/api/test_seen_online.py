@@ -9,6 +9,8 @@ import pytest
 import hammer2_cluster as h2
 from hammer2_cluster.replication.outbox import memory
 from hammer2_cluster.replication.outbox.digests import HASHED_BYTES, Digest
+from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_cluster.store.api.storage.records import SeenFile
 from hammer2_proofs.store.stateful.simulator.contents import first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment
 from hammer2_proofs.store.stateful.simulator.equal_crcs import with_own_crcs
@@ -95,7 +97,7 @@ def test_a_stamp_that_the_laptop_knows_is_stored_as_a_digest(cluster):
 
 
 @pytest.mark.parametrize("limit", ["MAX_ONLINE_NAMES", "MAX_SOFT_NAMES"])
-def test_a_forgotten_name_replaces_nothing_until_it_is_read_again(cluster, limit, monkeypatch):
+def test_a_forgotten_or_unread_name_replaces_nothing_until_it_is_read(cluster, limit, monkeypatch):
     monkeypatch.setattr(memory, limit, 1)
     reader = cluster if limit == "MAX_ONLINE_NAMES" else cluster.soft(1)
     for name in "again", "changed", "unread":
@@ -110,14 +112,14 @@ def test_a_forgotten_name_replaces_nothing_until_it_is_read_again(cluster, limit
         put_as_another_program(cluster, name, b"unseen")
     cluster.resync()
     conflicts = conflicts_of_saving(cluster, "again", "changed", "created", "missing", "new", "unread")
-    assert conflicts == ["changed", "created"]
+    assert conflicts == ["changed", "created", "unread"]
 
 
 def test_the_memory_stops_growing(monkeypatch):
     monkeypatch.setattr(memory, "MAX_ONLINE_NAMES", 10)
     monkeypatch.setattr(memory, "MAX_SOFT_NAMES", 10)
     shared = memory.ClusterMemory(lambda: True)
-    own = memory.SharedMemory(shared, 1)
+    own = memory.SharedMemory(shared, 1, SeenFile(Devices([]), 1))
 
     def use(numbers):
         for number in numbers:

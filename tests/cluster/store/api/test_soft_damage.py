@@ -83,8 +83,7 @@ def test_whole_writes_are_rescued_and_only_add_files_until_the_others_are_put_ag
             soft.put(name, NEW[name])
         for name in {*soft.pending()} - NEW.keys():
             soft.remove(name)
-        conflicts = soft.merge()
-        assert len(conflicts) == (len(OLD) if part == "root" else 0)  # only the root knew what the writer had seen
+        assert soft.merge() == []  # the program has read the masters' files
         assert ({*NEW.values()} <= {*files_of(cluster).values()}, soft.pending()) == (True, [])
         assert all(report.in_step for report in cluster.resync())
 
@@ -118,10 +117,8 @@ def test_one_flipped_bit_in_the_root_of_a_batch_hides_nothing():
 
 def test_lost_headers_may_hide_a_write():
     with opened(damaged("headers")[0]) as cluster:
-        soft = cluster.soft(SOFT_MASTER)
-        assert (readable(soft), soft.get("file 18", snapshot="ROOT")) == ({}, NEW["file 18"])
         with pytest.raises(h2.DamagedError, match="rescue"):
-            soft.merge()
+            cluster.soft(SOFT_MASTER)
         with pytest.raises(h2.StoreError, match="volume header"):
             cluster.replace(SOFT_MASTER)
         assert files_of(cluster) == {name: NEW[name] for name in NEW if name != "file 19"} | OLD

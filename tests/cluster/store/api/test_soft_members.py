@@ -59,6 +59,7 @@ def test_soft_members_work_without_any_master_and_ordinary_calls_do_not(disks):
     with opened(disks, *MASTERS) as cluster:
         soft = cluster.soft(SOFT_MASTER)
         soft.put("draft", io.BytesIO(data(1, 70_000)))
+        soft.get("file")
         soft.remove("file")
         assert (files_of(soft), soft.pending()) == ({"draft": data(1, 70_000)}, ["draft", "file"])
         assert files_of(cluster.soft(SOFT_SLAVE)) == {"file": b"old"}
@@ -107,6 +108,7 @@ def test_refused_calls_name_the_cause_and_change_nothing(disks):
 def test_a_merge_loses_neither_side(disks, soft_content, quorum_content, result, copies):
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
+        soft.get("file")
         soft.put("file", b"replaced before the merge")
         change(soft, soft_content)
         change(cluster, quorum_content)
@@ -135,6 +137,7 @@ def test_conflicts_of_the_longest_names_get_copies_of_their_own(disks):
 def test_a_merge_whose_caller_died_after_the_commit_is_not_applied_again(disks, monkeypatch, is_overwritten):
     with opened(disks) as cluster, monkeypatch.context() as patch:
         soft = cluster.soft(SOFT_MASTER)
+        soft.get("file")
         soft.put("file", b"soft")
         soft.put("both", b"soft")
         cluster.put("both", b"hard")
@@ -145,6 +148,7 @@ def test_a_merge_whose_caller_died_after_the_commit_is_not_applied_again(disks, 
         cluster.put("file", b"soft" if is_overwritten else b"old")
     with opened(disks) as cluster:
         if is_overwritten:
+            cluster.soft(SOFT_MASTER).get("file")
             cluster.soft(SOFT_MASTER).put("file", b"later")
         [(_, copy)] = cluster.soft(SOFT_MASTER).merge()
         assert files_of(cluster) == {"file": b"later" if is_overwritten else b"old", "both": b"hard", copy: b"soft"}
@@ -215,7 +219,7 @@ def test_a_node_that_has_not_followed_shows_the_last_writes_of_all_merged_batche
     monkeypatch.setattr(ConnectedMember, "_follow", lambda _: None)
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
-        expected = {}
+        expected = files_of(soft)
         for number in range(3):
             for name in ("file", f"only in batch {number}"):
                 expected[name] = data(number, 5000)
@@ -444,6 +448,7 @@ def test_two_writers_on_one_node_lose_no_write(disks):
 def test_a_writer_does_not_conflict_with_its_own_merged_write(disks, size):
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
+        soft.get("file")
         for save in range(2):
             soft.put("file", data(save, size))
             assert soft.merge() == []
@@ -475,6 +480,7 @@ ONLINE_SAVES = {
 def test_a_program_that_saves_online_and_offline_does_not_conflict_with_itself(disks, save, follows):
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)
+        soft.get("file")
         soft.put("file", b"first")
         soft.merge()
         ONLINE_SAVES[save](cluster)

@@ -29,6 +29,7 @@ def damage(store, content, part):
 
 @pytest.mark.parametrize("part", ["content", "name"])
 def test_a_damaged_pending_write_is_put_again(store, part):
+    good("get", store, "plan", "--soft", "3")
     good("put", store, "-", "plan", "--soft", "3", stdin=b"OFFLINE")
     good("put", store, "-", "other", "--soft", "3", stdin=b"whole")
     damage(store, b"OFFLINE", part)
@@ -42,9 +43,9 @@ def test_a_damaged_pending_write_is_put_again(store, part):
     for entry in json.loads(run("ls", store, "--soft", "3", "--json").stdout)["damaged"]:
         assert entry["name"].startswith("damaged-0x")
         good("rm", store, entry["name"], "--soft", "3")
-    good("merge", store)
-    good("ls", store, "--soft", "3")
-    assert [run("get", store, name).stdout for name in ("plan", "other")] == ["again", "whole"]
+    assert run("merge", store).exit_code == 0
+    names = good("ls", store, "--soft", "3").split()[1::2]
+    assert [run("get", store, name).stdout for name in names] == ["whole", "ONLINE", "again"]  # its base was lost too
 
 
 @pytest.mark.parametrize("part", ["content", "name"])

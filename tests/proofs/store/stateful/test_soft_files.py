@@ -12,7 +12,7 @@ LAPTOP = Setup(3, 1, seed=1, layout="mixed", disks="laptop")
 WRITE, READ, RIVAL = ("soft_write", (0, 0, 700)), ("soft_read", (0, 0)), ("rival_put", (0, 0, 8))
 OTHER_RIVAL = "rival_put", (1, 0, 8)
 CHECKER_FORGETS_OWN_PUTS = Edit(
-    "hammer2_proofs.store.stateful.checks.soft_files:SoftFiles.begin", "(client, name) in self._last_puts", "False"
+    "hammer2_proofs.store.stateful.checks.soft_files:SoftFiles.begin", "self._last_puts.get((process, name))", "None"
 )
 REPLACE_MERGES_NOTHING = Edit(
     "hammer2_cluster.store.api.maintenance.repair:Repair.swap", "self._merge_for_the_last_time(node)", "pass"

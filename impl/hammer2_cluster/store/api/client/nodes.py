@@ -22,6 +22,7 @@ from hammer2_cluster.storage.device.queued import QueuedDevice
 from hammer2_cluster.storage.tree.members import NOT_THERE, OF_ANOTHER_STORE, Members
 from hammer2_cluster.store.api.monitoring.roles import read_roles
 from hammer2_cluster.store.api.storage.media import Media, Opened
+from hammer2_cluster.store.api.storage.records import ClientReceipt
 from hammer2_cluster.store.network.locks import NodeLocks
 from hammer2_cluster.store.network.read_ahead import Lookup, ReadAhead
 from hammer2_spec.original.semantics import Semantics
@@ -54,6 +55,7 @@ class NodeSet:
     def __init__(self, media: Media, semantics: Semantics, *, read_only: bool, clients: int) -> None:
         """Start closed."""
         self.media: Final = media
+        self.receipt: Final = ClientReceipt(media)
         self.mode = Mode.USUAL
         self.queues: Mapping[int, QueuedDevice] = {}
         """It is replaced and never changed, so any thread may read it."""
@@ -248,6 +250,7 @@ class NodeSet:
             self.open()
         if self._members is None:
             opened = deref(self._opened)
+            self.receipt.load()
             for node in self._locks.take(self._is_majority, patient=self.mode is Mode.PATIENT):
                 self.queues[node].evict("it does not answer")
             if self.mode in (Mode.USUAL, Mode.HEALING):
@@ -312,7 +315,11 @@ class NodeSet:
         """Return the engine, started if necessary. Raises QuorumLostError, DivergedError."""
         if self.engine is None:
             devices = self.devices()
-            self.engine = self._new_engine(Inline(len(devices)), devices, trouble=self.members().trouble)
+            self.engine = self._new_engine(
+                Inline(len(devices)), devices, trouble=self.members().trouble, acknowledged=self.receipt.tid
+            )
+            if self.engine.is_wholly_restored:
+                self.receipt.give_up()
             self._masters = self.engine.control.setup.masters
             self.has_soft_members |= bool(self.engine.soft_types)
         return self.engine

@@ -3,6 +3,7 @@
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import never
@@ -58,6 +59,10 @@ class Media(ABC):
             self.cluster_id = self.cluster_id or found.newest.clid
             if found.newest.clid != self.cluster_id:
                 raise StoreError("another store has taken the place of the one that was opened; open it again")
+
+    def directory(self) -> Path | None:
+        """Return the place for the client's records, if there is one. Raises StoreError."""
+        return None
 
     def settings(self) -> dict[int, Hashable] | None:
         """Return for each node a value that changes when opening it would lead to another device; None if unknown."""

@@ -16,6 +16,7 @@ from hammer2_proofs.store.stateful.model import shown_content
 from hammer2_proofs.store.stateful.simulator.audit import Version
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory, FaultKind
+from hammer2_proofs.store.stateful.simulator.process import Process
 from hammer2_proofs.store.stateful.simulator.world import World
 from hammer2_proofs.support.promises import Promise
 
@@ -45,7 +46,7 @@ class SoftWrite:
     client: int
     outcome: Outcome = Outcome.UNKNOWN
     bases: set[Content] = field(default_factory=set)
-    """The client's last ordinary put to the name, and the contents of the node's own tree while the call ran."""
+    """Its client's last soft read of the name, and its process's last ordinary put."""
 
 
 class _Ancestry(NamedTuple):
@@ -67,10 +68,10 @@ class SoftFiles:
         self._world: Final = world
         self._history: Final = history
         self._writes: Final[dict[str, list[SoftWrite]]] = defaultdict(list)
-        self._running: SoftWrite | None = None
         self._rivals: Final[dict[str, set[bytes]]] = defaultdict(set)
-        self._last_puts: Final[dict[tuple[int, str], bytes]] = {}
-        """By client and name. The soft master may not have received them yet."""
+        self._last_puts: Final[dict[tuple[Process, str], bytes]] = {}
+        self._last_reads: Final[dict[tuple[int, str], bytes]] = {}
+        """By client, because they outlast its process."""
         self._ancestries: Final = {_id_of(world.disk(0).version): _Ancestry({}, frozenset())}
         self._is_followed = world.soft_node is not None
         world.events.prepared.listeners.append(self._prepared)
@@ -80,26 +81,24 @@ class SoftFiles:
     # ---- the calls
 
     def begin(self, name: str, content: Content, client: int) -> SoftWrite:
-        """Record a soft write that may take effect from now on. The caller sets its outcome, and calls ``end``."""
-        self._running = write = SoftWrite(name, content, client)
-        disk = self._world.disk(self._world.nodes[-1])
-        write.bases.update(version.soft_files.get(name) for version in (disk.version, disk.prepared) if version)
-        if (client, name) in self._last_puts:
-            write.bases.add(self._last_puts[client, name])
+        """Record a soft write that may take effect from now on. The caller sets its outcome."""
+        process = self._world.site.clients[client].process
+        bases = {self._last_reads.get((client, name)), self._last_puts.get((process, name))}
+        write = SoftWrite(name, content, client, bases=bases)
         self._writes[name].append(write)
         return write
 
-    def end(self) -> None:
-        """Record that the call of a soft write is over."""
-        self._running = None
+    def note_read(self, name: str, content: bytes, client: int) -> None:
+        """Record that a client has read a content from the soft master."""
+        self._last_reads[client, name] = content
 
     def note_rival(self, name: str, content: bytes) -> None:
         """Record an ordinary put that may take effect from now on."""
         self._rivals[name].add(content)
 
-    def note_acknowledged_rival(self, name: str, content: bytes, client: int) -> None:
-        """Record that a client knows the content of its own ordinary put."""
-        self._last_puts[client, name] = content
+    def note_acknowledged_rival(self, name: str, content: bytes, process: Process) -> None:
+        """Record that a process knows the content of its own ordinary put."""
+        self._last_puts[process, name] = content
 
     def _candidates(self, name: str) -> list[SoftWrite]:
         """Return the writes that may be the last: the last acknowledged one, and the later ones of unknown outcome."""
@@ -172,8 +171,6 @@ class SoftFiles:
         files = version.soft_files
         if not self._is_followed or not version.tid or None in files.values():
             return
-        if node == self._world.soft_node and self._running is not None:
-            self._running.bases.add(files.get(self._running.name))
         if (known := self._ancestries.get(_id_of(version))) is not None:
             NEVER_VOTES.require(known.files == files, f"node {node} gets other soft files for tid {version.tid}")
             return

@@ -51,7 +51,6 @@ class SoftCalls(Run):
                 write.outcome = Outcome.REFUSED
 
         self.world.call(self._client(client), perform)
-        self.checks.soft_files.end()
 
     def soft_read(self, client: int, which: int) -> None:
         """Get one of the SOFT_NAMES from the soft master."""
@@ -64,6 +63,8 @@ class SoftCalls(Run):
                 versions = [version for disk in disks for version in (disk.version, disk.prepared) if version]
                 versions.append(self.world.newest_version())  # it may still be in the node's queue
                 self.checks.soft_files.check_read(name, answer if isinstance(answer, bytes) else None, versions)
+                if isinstance(answer, bytes):
+                    self.checks.soft_files.note_read(name, answer, call.client)
 
         if self.world.soft_node is not None:
             self.world.call(self._client(client), partial(perform, self.world.soft_node))
@@ -73,10 +74,10 @@ class SoftCalls(Run):
         name = SOFT_NAMES[which]
         data = data_of(next(self._numbers), size or 8)
 
-        def perform(_: Call, cluster: Cluster) -> None:
+        def perform(call: Call, cluster: Cluster) -> None:
             with suppress(ClusterError):  # the rules on the other files check when a put must succeed
                 cluster.put(name, data)
-                self.checks.soft_files.note_acknowledged_rival(name, data, self._client(client))
+                self.checks.soft_files.note_acknowledged_rival(name, data, call.process)
 
         if self.world.soft_node is not None:
             self.checks.soft_files.note_rival(name, data)

@@ -20,7 +20,7 @@ from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.media import Devices
 from hammer2_proofs.store.stateful.checks.majorities import mount_cold
 from hammer2_proofs.store.stateful.rules.faults import Faults
-from hammer2_proofs.store.stateful.rules.tolerance import LEAST_MASTERS, Damage
+from hammer2_proofs.store.stateful.rules.tolerance import Damage
 from hammer2_proofs.store.stateful.simulator.audit import Disk
 from hammer2_proofs.store.stateful.simulator.contents import markers_of
 from hammer2_proofs.store.stateful.simulator.events import Rare
@@ -93,12 +93,10 @@ class Tampering(Faults):
         self.site.drive(n).load(image)
 
     def rot_block(self, node: int, zone: str, which: int) -> None:
-        """Flip a bit in any block of one of the ZONES, on one of three or more masters. The others must be healthy."""
+        """Flip a bit in any block of one of the ZONES, on one node. The others must be healthy."""
         history = self.history
         victim = min(history.worn, default=self._node(node))
-        # Otherwise a lost header could bring old content back, which even a written program must not see.
-        has_witnesses = len(self.world.masters) >= LEAST_MASTERS and all(disk.tid for disk in self.world.disks())
-        are_others_healthy = has_witnesses and history.damaged <= {victim} and not history.restored
+        are_others_healthy = history.damaged <= {victim} and not history.restored
         for n in self._stop_for_damage([victim] if are_others_healthy else []):
             blocks = _blocks_in(self.world.disk(n), zone)
             place = _FIRST_MEDIA_OFFSET if zone == "directory" else which % 16
