@@ -162,7 +162,7 @@ def test_torn_header_is_ignored() -> None:
 
 
 @pytest.mark.parametrize("generation", [1, 2])
-def test_two_bad_header_copies_allow_only_a_read_only_fallback(generation: int) -> None:
+def test_two_bad_header_copies_allow_no_mount(generation: int) -> None:
     device = MemoryDevice(SIZE)
     at_once(format_volume(device, b"v" * 16, b"c" * 16))
     at_once(sync(volume := at_once(open_volume(device)), 1))
@@ -174,11 +174,9 @@ def test_two_bad_header_copies_allow_only_a_read_only_fallback(generation: int) 
         device.content[offset + 600] ^= 1
     before = bytes(device.content)
     doubt = "both copies of a volume header are bad, perhaps of the newest one"
-    with pytest.raises(BadVolumeError, match=doubt):
-        at_once(open_volume(device))
-    volume = at_once(open_volume(device, must_settle=False))
-    assert volume.header.generation == 3 - generation
-    assert volume.unreadable == doubt
+    for must_settle in (True, False):
+        with pytest.raises(BadVolumeError, match=doubt):
+            at_once(open_volume(device, must_settle=must_settle))
     assert device.content == before
     device.content[places[0] + 600] ^= 1
     unreadable = FaultyDevice(device, faults=[Fault(Kind.READ_ERROR, where=range(places[0], places[0] + 1))])

@@ -332,6 +332,7 @@ def test_a_restore_during_a_replacement_spares_the_old_image(store):
     begin_to_replace(store)
     for path, content in backup.items():
         path.write_bytes(content)
+    (store / "receipt").unlink()
     resync(store)
     assert (extras(store), names_in(store / "1.img.old")) == (["1.img.old"], ["thesis"])
 
