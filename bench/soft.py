@@ -82,6 +82,7 @@ def _laptop(mebibytes: int, *, is_current: bool) -> Iterator[tuple[Path, list[Pr
 
 def _downloads(mebibytes: int) -> Iterator[Figure]:
     with _laptop(mebibytes, is_current=True) as (directory, proxies):
+        subprocess.run([*STORE, "get", directory, "file 0", os.devnull, f"--soft={SOFT_MASTER}"], check=True)
         for change, words in ("one byte", ("put", directory, "-", "note")), ("a removal", ("rm", directory, "file 0")):
             subprocess.run([*STORE, *words, f"--soft={SOFT_MASTER}"], input=b"x", check=True)
             before = sum(proxy.reply_bytes for proxy in proxies)
