@@ -34,6 +34,7 @@ def empty_data_replaces_the_content(kind: str, form: Form) -> None:
     """The lock shows it, and all nodes get it."""
     with ClusterInForm(form, **KINDS[kind].followers) as cluster:
         with KINDS[kind].take(cluster) as lock:
+            read(lock)  # a soft write replaces only what its client has read
             modify(lock, b"")
             expect(read(lock), b"")
         if KINDS[kind].is_soft:

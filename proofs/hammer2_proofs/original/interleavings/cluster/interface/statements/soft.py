@@ -37,7 +37,7 @@ def _write_softly(cluster: ClusterInForm, data: bytes, base: bytes | None = None
     member = cluster.form.masters
     with cluster.lock(soft=member) as file:
         expect((file.node, file.focus, "WRSOFT" in file.flags), (member, member, True))
-        file.modify(data, base=base)
+        file.modify(data, base=file.data if base is None else base)
 
 
 @statement(SPACE_FOR_ENTRIES, rival=["none", "a write", "another base"], halfway=[False, True])
