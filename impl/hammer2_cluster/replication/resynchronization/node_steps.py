@@ -45,6 +45,14 @@ class RestartPass(Interrupted):
         self.reason = reason
 
 
+class MustGiveUp(Interrupted):
+    """Ends a pass, so that the worker frees the target's old version."""
+
+
+class MustRemount(Interrupted):
+    """Ends a pass that has replaced the tree on the target's disk, but not that in its memory."""
+
+
 @dataclass(frozen=True, slots=True, eq=False)
 class NodeSteps:
     """The access of one resync to the nodes. It also owns that resync's pins. ``Resync`` describes the fields."""

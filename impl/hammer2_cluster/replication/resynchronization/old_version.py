@@ -20,13 +20,14 @@ from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
 from hammer2_cluster.storage.files import kept
 from hammer2_cluster.storage.files.blocks import Block, Gap, below, identity, super_root_entry
-from hammer2_cluster.storage.files.catalog import Snapshot, read_catalog
+from hammer2_cluster.storage.files.catalog import GIVEN_UP, Snapshot, read_catalog
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.filesystem import MAX_SNAPSHOTS
 from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.storage.tree.ancestry import History
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import NAME_MAX, FileId
 from hammer2_cluster.storage.tree.lineage import read_receipt
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, INODE_BYTES, BrefFlag, BrefType
@@ -136,6 +137,18 @@ class OldVersion:
             removed = [file for file in await self._changed_files() if leading(file).key not in self._files]
             if await kept.has_whole_file(self._replicas, removed):
                 await self.keep()
+
+    async def may_have_to_be_kept(self, sources: Sources, live: Copies) -> bool:
+        """Return whether a pass might keep this version, or refuse to replace it. Raises Interrupted."""
+        steps = self._steps
+        if steps.chains.content is Content.FILES:
+            record = (await sources.replicas().children(live, GIVEN_UP, GIVEN_UP)).found
+            if kept.has_given_up_entries(record, steps.root.bref.mirror_tid):
+                return True
+        if steps.target not in steps.failures.soft_types:
+            return False
+        new, held = await self._histories(sources, live)
+        return new.cannot_tell(steps.target, held) or await self.is_stray(sources, live)
 
     async def is_stray(self, sources: Sources, live: Copies) -> bool:
         """Return whether a soft member may have writes that the sources have forgotten. Raises Interrupted."""

@@ -4,16 +4,17 @@ It waits for the node to be reachable, compacts it if a client has asked for tha
 Each worker is a client of its own, so several nodes can be resynchronized at once.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.replication.disks.compaction import compact
 from hammer2_cluster.replication.failure.failures import Cause, overlap
+from hammer2_cluster.replication.resynchronization.node_steps import MustGiveUp, MustRemount
 from hammer2_cluster.replication.resynchronization.resync import Resync, is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.replication.resynchronization.tree_copy import Progress
 from hammer2_cluster.replication.state.actions import Action
@@ -25,6 +26,7 @@ from hammer2_spec.replication.protocol.state import Phase, syncing
 
 ATTEMPTS: Final = 3
 """Failures in a row after which a worker retries only on new activity, or after a pause."""
+_MakeRoom = Callable[[Callable[[], None]], Coroutine[Any, None, None]]
 
 
 class _Unwanted(Exception):
@@ -180,9 +182,16 @@ class SynchronizationThread:
                 return
         if not self._failures.is_mounted(n):
             await self._remount()
-        await self._resync.run()
+        try:
+            await self._resync.run()
+        except MustGiveUp:
+            self._failures.take_out_for_compaction(n)
+            await self._remount(self._resync.reclaimer.give_up_version)
+        except MustRemount:
+            await self._remount()
 
-    async def _remount(self) -> None:
+    async def _remount(self, make_room: _MakeRoom | None = None) -> None:
+        """Mount the node again. make_room: what to do in place of a compaction."""
         n = self._target
         is_compacting = self._failures.is_compacting(n)
         self.is_remounting = True  # before the check, because a borrower marks the node and then reads this
@@ -190,14 +199,14 @@ class SynchronizationThread:
             if n in self._failures.lent:
                 raise UnavailableError(f"node {n}: {Cause.SOFT_ACCESS.value}")
             if is_compacting:
-                await self._compact()
+                await self._compact(make_room)
             await within(self._on.clock, self._resync.patience, self._failures.mount_again(n))
         finally:
             self.is_remounting = False
             if is_compacting:
                 self._failures.end_compaction(n)
 
-    async def _compact(self) -> None:
+    async def _compact(self, make_room: _MakeRoom | None) -> None:
         """Compact the node for as long as that is wanted. After an error it keeps its tree."""
         n = self._target
         failures = self._failures
@@ -208,6 +217,6 @@ class SynchronizationThread:
                 raise _Unwanted
             failures.count_compaction_step(n)
 
-        with suppress(_Unwanted, BadVolumeError, DeviceError):
-            work = compact(partial(failures.open_again, n), poll)
+        with suppress(_Unwanted, *(() if make_room else (BadVolumeError, DeviceError))):
+            work = make_room(poll) if make_room else compact(partial(failures.open_again, n), poll)
             await within(self._on.clock, self._resync.patience, work, lambda: failures.compaction_steps[n])

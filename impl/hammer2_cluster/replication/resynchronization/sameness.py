@@ -10,6 +10,7 @@ A tid belongs to one commit, which leaves one element at each key of each place.
   files ids. Without one, the data below a changed inode has no known place, unless that is the root.
 - A snapshot of the store is a version of the live tree, and has the same places. Any other snapshot may come from a
   subdirectory, and a write inside it leaves the tid of its root unchanged. Its elements have no known place.
+  The place of its root is its key, and the modify_tid of that root names the last commit that has changed any of it.
 """
 
 from collections.abc import Hashable
@@ -30,6 +31,11 @@ def place_of_data(content: Content, inode: Entry, block: bytes | None) -> FileId
     if content is Content.ANY_TREE or block is None or InodeData.read(block).type == DIRECTORY:
         return None
     return file_id(inode.key, inode.mirror_tid, block)
+
+
+def is_same_snapshot(one: Entry, other: Entry) -> bool:
+    """Return whether two nodes have the same tree below an element of the super-root, under ``Content.ANY_TREE``."""
+    return one._replace(data_off=other.data_off, check=other.check) == other
 
 
 class Names:

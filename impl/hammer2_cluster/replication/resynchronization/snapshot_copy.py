@@ -4,7 +4,7 @@ Blocks are staged: allocated and written, but not counted in the freemap. A cras
 pass installs them together with the live tree, so a node is never readmitted with half of a snapshot.
 """
 
-from collections.abc import Awaitable, Callable, Hashable
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from functools import partial
 from itertools import groupby
 from typing import Any, Final
@@ -55,6 +55,10 @@ class SnapshotCopy:
         self._below: Final[dict[int, list[Entry]]] = {}
         """The entries in each staged block, by its offset."""
         self._roots: Final[list[tuple[Entry, bytes]]] = []
+        self._unread: Final[list[Entry]] = []
+        """The snapshots that are offered, and were not needed so far."""
+        self._unread_tid = 0
+        """The newest tid that an element of those can have."""
         self.obsolete: Final[list[int]] = []
         """The keys of PFSs to remove."""
         self.is_incomplete = False
@@ -82,6 +86,11 @@ class SnapshotCopy:
                 elif entry.type == BrefType.INDIRECT:
                     self._share_table(entry, children)
         return self._intact[entry.data_off]
+
+    def share_on_demand(self, roots: Iterable[Entry], tid: int) -> None:
+        """Offer snapshots of the version ``tid``. They are read only if no other tree has an element of that age."""
+        self._unread.extend(roots)
+        self._unread_tid = tid
 
     def _share_table(self, table: Entry, children: list[Entry]) -> None:
         elements = tuple(element for child in children for element in self._elements_in.get(child.data_off, (child,)))
@@ -121,6 +130,8 @@ class SnapshotCopy:
         entry = leading(copies)
         name = await self._names.of(copies, file)
         equals = self._shared.setdefault(name, [])
+        while self._unread and not equals and entry.mirror_tid <= self._unread_tid:
+            await self.share(self._unread.pop())
         own = next((equal for equal in equals if equal.data_off not in self._in_snapshot), None)
         if own is None:
             own = await self._new_element((name, *equals), copies, file)
@@ -198,11 +209,14 @@ class SnapshotCopy:
     async def _write_at_target(self, name: Hashable, entry: Entry, content: bytes) -> Entry:
         volume = self._volume
         if name not in volume.staged:
-            entry = entry._replace(data_off=volume.allocate(len(content).bit_length() - 1))
+            entry = entry._replace(data_off=self._allocate(len(content)))
             await tree_diff.write_block(volume, entry, content)
             volume.staged[name] = entry
             self.copied += 1
         return volume.staged[name]
+
+    def _allocate(self, size: int) -> int:
+        return self._volume.allocate(size.bit_length() - 1)
 
     async def install(self) -> None:
         """Apply the changes to the target's super-root, in memory. Raises DeviceError."""
@@ -218,7 +232,7 @@ class SnapshotCopy:
                 bref = Blockref(root.type, key=root.key, keybits=root.keybits)
                 chain = await tree_diff.new_element(item, None, bref, root.length)
                 deref(chain.data)[:] = content
-                chain.bref.mirror_tid = root.mirror_tid
+                chain.bref.mirror_tid = chain.stamp = root.mirror_tid
                 tree_diff.take_attributes(chain, root)
                 volume.unlock(chain)
 

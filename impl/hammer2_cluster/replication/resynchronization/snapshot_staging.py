@@ -8,7 +8,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.replication.resynchronization.reclaim import Reclaimer
-from hammer2_cluster.replication.resynchronization.sameness import Names
+from hammer2_cluster.replication.resynchronization.sameness import is_same_snapshot
 from hammer2_cluster.replication.resynchronization.snapshot_copy import SnapshotCopy
 from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.storage.device.device import ReadError
@@ -44,7 +44,11 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
     if wanted:
         flushed = await steps.at_target(partial(_flush_below, steps, sources, leading(live).mirror_tid))
         copy.has_renewed_tables = True
-        for entry in (*flushed, *(copies[target] for copies in roots.values() if target in copies)):
+        held = {key: copies[target] for key, copies in roots.items() if target in copies}
+        if not is_a_store:
+            unchanged = [held.pop(key) for key in catalog.snapshots if key not in catalog.obsolete]
+            copy.share_on_demand(unchanged, steps.root.bref.mirror_tid)
+        for entry in (*flushed, *held.values()):
             await copy.share(entry)
     for snapshot in wanted:
         with suppress(DamagedError):  # the loss stays local: the catalog goes on naming the snapshot
@@ -67,12 +71,11 @@ async def _catalog_of(steps: NodeSteps, sources: Sources, live: Copies, roots: d
     """Return the snapshots of the copied version. Without the store's records, the primary source has exactly those."""
     if steps.chains.content is Content.FILES:
         return await read_catalog(sources.replicas(), live, roots)
-    names = Names(sources.replicas(), steps.chains.content)
     catalog = Catalog({}, {}, set(), set())
     for key in sorted(roots.keys() - {leading(live).key}):
         wanted = {node: root for node, root in roots[key].items() if node == sources.primary}
         present = {node: root for node, root in roots[key].items() if node == steps.target}
-        if wanted and present and await names.of(wanted) == await names.of(present):
+        if wanted and present and is_same_snapshot(leading(wanted), leading(present)):
             wanted |= present
         else:
             catalog.obsolete[key] = present

@@ -19,6 +19,7 @@ from hammer2_cluster.storage.files.lenders import Disk, Lenders
 from hammer2_cluster.storage.files.replicas import Copies, Replicas
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.content import Content
+from hammer2_cluster.storage.tree.layout import UNIT_BYTES
 from hammer2_cluster.storage.tree.lineage import committed_tid
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
@@ -119,6 +120,17 @@ class Sources:
         volume = self._steps.failures.root(node).volume
         async with volume.settling():
             self.pin(volume)
+
+    @property
+    def super_root(self) -> Entry:
+        """The pinned super-root of the primary source."""
+        return self._disks[self.primary].super_root
+
+    @property
+    def used_bytes(self) -> int:
+        """The size of the smallest disk that can hold the blocks of the primary source."""
+        freemap = self._volumes[self.primary].freemap
+        return freemap.size - freemap.counts.count(0) * UNIT_BYTES
 
     def release(self) -> None:
         """Release all pins."""

@@ -17,6 +17,8 @@ KEYBITS_AT: Final = 3
 KEY_AT: Final = 8
 
 NO_CHECK: Final = bytes(24)
+GIVEN_UP_CHECK: Final = b"the version was given up"
+"""The check code of the only table of a root whose node has made room for a copy. No block has this code."""
 
 
 class Entry(NamedTuple):

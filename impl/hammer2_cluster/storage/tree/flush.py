@@ -106,7 +106,9 @@ async def _write(chain: StoredChain, tid: int) -> None:
     volume = chain.volume
     if chain.pmp is not None or len(chain.path()) > 1:  # the root of an unmounted PFS keeps its tid
         chain.bref.mirror_tid = tid if chain.stamp is None else chain.stamp
-        chain.stamp = None
+    if volume.content is Content.ANY_TREE and chain.stamp is None and _is_a_snapshot(chain):
+        chain.bref.modify_tid = tid  # so that a resync need not look inside
+    chain.stamp = None
     if chain.bref.type == BrefType.VOLUME:
         clear(chain, ChainFlag.MODIFIED)
         return
@@ -124,6 +126,11 @@ async def _write(chain: StoredChain, tid: int) -> None:
     chain.written = False
     chain.flags &= ~ChainFlag.INITIAL
     clear(chain, ChainFlag.MODIFIED)
+
+
+def _is_a_snapshot(chain: StoredChain) -> bool:
+    is_a_root = chain.bref.type != BrefType.INDIRECT and len(chain.path()) == 1
+    return is_a_root and chain.bref.key not in chain.volume.pfs
 
 
 async def _lock_parent(chain: StoredChain) -> StoredChain | None:
@@ -236,9 +243,10 @@ async def _write_header(volume: Volume, tid: int) -> None:
         return
     # Without iter, list asks for the length, and swallows a TypeError that a signal handler raises meanwhile.
     old_entries = list(iter(BlockTable(bytes(header.sroot), 0, SET_COUNT)))
+    is_recounted = table == header.sroot  # a tree that was moved or copied as a whole has the reserve that it had
     header.sroot[:] = table
     await _count(volume, old_entries)
-    if volume.content is Content.ANY_TREE:
+    if volume.content is Content.ANY_TREE and not is_recounted:
         await require_reserve(volume, old_entries[0])
     header.generation += 1
     header.mirror_tid = max(header.mirror_tid, tid, volume.flushed_tid)  # a later version may have been flushed

@@ -1,0 +1,234 @@
+"""Replace the whole tree of a node that has no space for the new version beside its old one.
+
+The node first gives up its version. It keeps its tid, its promise and its history, so the protocol sees no change. Its
+root then leads only to a table that can never be read. So, also after a crash, no reader takes the node for an empty
+directory, and the next copy replaces that table like any damaged one.
+
+The chains in memory do not follow these changes, so the node must be mounted again after each.
+"""
+
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
+from operator import attrgetter
+from typing import Final
+
+from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.original.modifying import PFS_IDENTITY, TABLE
+from hammer2_cluster.replication.disks.tree_diff import content_of, entries_below
+from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps, Result
+from hammer2_cluster.replication.resynchronization.snapshot_copy import SnapshotCopy
+from hammer2_cluster.storage.files.blocks import super_root_entry
+from hammer2_cluster.storage.files.replicas import Replicas
+from hammer2_cluster.storage.tree import flush
+from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK, Entry, offset_of, pack
+from hammer2_cluster.storage.tree.check_codes import check_code
+from hammer2_cluster.storage.tree.content import Content
+from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.insertion import KEY_SPACE_BITS
+from hammer2_cluster.storage.tree.layout import MIN_RADIX, UNIT_BYTES
+from hammer2_cluster.storage.tree.volume import Volume, entries_in, table_of
+from hammer2_spec.vocabulary import (
+    BLOCKREF_BYTES,
+    DIRHASH_VISIBLE,
+    EMBEDDED_BYTES,
+    INODE_BYTES,
+    SET_COUNT,
+    BrefType,
+    Check,
+    OpFlag,
+    enc_check,
+)
+
+_REMAINS_RADIX: Final = MIN_RADIX + 2
+"""Such an extent holds the super-root, the root and its unreadable table."""
+
+
+async def given_up_table(volume: Volume, root: Entry) -> Entry | None:
+    """Return the table that stands for the version of a root, if that was given up. Raises ReadError."""
+    content, _ = await volume.read(root)
+    return next((entry for entry in entries_in(root.type, content) if entry.check == GIVEN_UP_CHECK), None)
+
+
+async def roots_on(volume: Volume) -> list[Entry]:
+    """Return the flushed elements of a node's super-root. Raises ReadError."""
+    top = super_root_entry(volume)
+    return await entries_below(partial(content_of, volume), top.type, await content_of(volume, top))
+
+
+async def references_in(volume: Volume, entries: Iterable[Entry], poll: Callable[[], None] = lambda: None) -> list[int]:
+    """Return the data_off in these entries, and in each table below them. Raises ReadError."""
+    found = list(entries)
+    seen = set()
+    for entry in found:  # the list grows during the loop
+        if entry.type != BrefType.DATA and entry.check != GIVEN_UP_CHECK and entry.data_off not in seen:
+            poll()
+            seen.add(entry.data_off)
+            found += entries_in(entry.type, await content_of(volume, entry))
+    return [entry.data_off for entry in found]
+
+
+async def give_up_version(steps: NodeSteps, poll: Callable[[], None]) -> None:
+    """Free the blocks of the target's version while it is not mounted. Raises as ``Failures.open_again`` does.
+
+    Soft writes stay, and so do the snapshots of a store, which are no part of its version.
+    """
+    for gathers_remains in (False, True):  # a full disk has only scattered units, each of which spoils a large extent
+        volume = await steps.failures.open_again(steps.target)
+        await _Emptying(steps, volume, Replicas.of({steps.target: volume}), _at_once).run(poll, gathers=gathers_remains)
+
+
+async def _at_once(step: Callable[[], Awaitable[Result]]) -> Result:
+    return await step()
+
+
+class _NewTree(SnapshotCopy):
+    """A staged super-root with all that it leads to."""
+
+    def __init__(
+        self,
+        steps: NodeSteps,
+        volume: Volume,
+        replicas: Replicas,
+        at_target: Callable[[Callable[[], Awaitable[Result]]], Awaitable[Result]],
+    ) -> None:
+        super().__init__(replicas, volume, at_target, steps.chains.content)
+        self._steps: Final = steps
+        self._live_key: Final = steps.root.bref.key
+        self._spare_units: Final[list[int]] = []
+        """Extents of the smallest size that are allocated, and free for this tree."""
+        self._super_root: Entry | None = None
+
+    def _allocate(self, size: int) -> int:
+        return self._spare_units.pop() if size == UNIT_BYTES and self._spare_units else super()._allocate(size)
+
+    def _stays(self, entry: Entry) -> bool:
+        """Return whether an element of the target's super-root is no part of its version, and no checkpoint."""
+        if entry.key in (self._live_key, self._live_key & ~DIRHASH_VISIBLE):
+            return False
+        return self._content is Content.FILES or not self._steps.copies(entry.key)
+
+    async def _stage(self, entry: Entry, content: bytes | bytearray) -> Entry:
+        block = bytes(content)
+        return await self._write((entry, block), entry._replace(check=check_code(entry.methods, block)), block)
+
+    async def _stage_super_root(self, entries: list[Entry]) -> None:
+        top = super_root_entry(self._volume)
+        content = bytearray(await self._at_target(partial(content_of, self._volume, top)))
+        content[TABLE] = (await self._table(entries, SET_COUNT)).ljust(EMBEDDED_BYTES, b"\0")
+        self._super_root = await self._stage(top, content)
+
+    async def _adopt(self, poll: Callable[[], None] = lambda: None) -> None:
+        """Let the next header lead to the staged tree alone. Raises ReadError."""
+        volume = self._volume
+        volume.freemap.recount(await references_in(volume, [deref(self._super_root)], poll))
+        volume.vchain.table().update(deref(self._super_root))
+        volume.header.sroot[:] = deref(volume.vchain.data)  # the flush must not release the old tree a second time
+
+
+class _Emptying(_NewTree):
+    """One atomic step of ``give_up_version``."""
+
+    async def run(self, poll: Callable[[], None], *, gathers: bool) -> None:
+        volume = self._volume
+        roots = await roots_on(volume)
+        root = next((root for root in roots if root.key == self._live_key), None)
+        if root is None:  # the disk was replaced meanwhile
+            return
+        place = root.data_off  # its content does not matter, and a full disk has space only for the two roots
+        if gathers:
+            first = offset_of(volume.allocate(_REMAINS_RADIX))
+            place, *spare = (unit | MIN_RADIX for unit in range(first, first + (1 << _REMAINS_RADIX), UNIT_BYTES))
+            self._spare_units.extend(spare)
+        methods = enc_check(Check.ISCSI32)
+        table = Entry(BrefType.INDIRECT, methods, 0, KEY_SPACE_BITS, 0, 0, 0, root.mirror_tid, 0, place, GIVEN_UP_CHECK)
+        content = bytearray((await content_of(volume, root))[:INODE_BYTES])
+        inode = InodeData.read(content)
+        inode.op_flags &= ~OpFlag.DIRECTDATA
+        inode.write(content)
+        content[TABLE] = pack(table).ljust(EMBEDDED_BYTES, b"\0")
+        await self._stage_super_root(_by_key([*filter(self._stays, roots), await self._stage(root, content)]))
+        await self._adopt(poll)
+        await flush.sync_beside(volume)
+
+
+class ExactCopy(_NewTree):
+    """A copy of a source's trees block by block, with the same tables and the same sharing.
+
+    It takes as much space as the source has used. A copy by elements can take more, because it builds its own tables.
+    """
+
+    def __init__(self, steps: NodeSteps, replicas: Replicas, source: int) -> None:
+        super().__init__(steps, steps.root.volume, replicas, steps.at_target)
+        self._source: Final = source
+        self._copies: Final[dict[int, Entry]] = {}
+        """By the source's data_off."""
+        self._tid = 0
+
+    async def stage_all(self, super_root: Entry) -> None:
+        """Write the copy of the source's super-root. Raises Interrupted."""
+        own = await self._at_target(self._prepare)
+        entries = entries_in(super_root.type, await self._read(super_root))
+        await self._stage_super_root(await self._copy_roots(entries, own))
+
+    async def _prepare(self) -> list[Entry]:
+        """Collect the space that the target does not need, and return its own elements. Runs at the target."""
+        volume = self._volume
+        while volume.staged:  # of a pass that was overtaken
+            _, entry = volume.staged.popitem()
+            if not volume.freemap.count(entry.data_off):
+                volume.freemap.give_back_unwritten(entry.data_off)
+        table = await given_up_table(volume, self._steps.root.entry())
+        if table is not None and table.length == UNIT_BYTES:
+            self._spare_units.append(table.data_off)
+        return [*filter(self._stays, await roots_on(volume))]
+
+    async def _read(self, entry: Entry) -> bytearray:
+        block = await self._replicas.read(self._source, entry)
+        if not block.is_good:
+            raise Interrupted(f"node {self._source} has a damaged block")
+        return bytearray(block.data)
+
+    async def _copy_roots(self, entries: list[Entry], own: list[Entry]) -> list[Entry]:
+        """Copy a table of the super-root, with the target's own elements in place of the source's."""
+        copies = []
+        for entry in entries:
+            if entry.type == BrefType.INDIRECT:
+                inside = [element for element in own if entry.key <= element.key <= entry.last]
+                own = [element for element in own if element not in inside]
+                if below := await self._copy_roots(entries_in(entry.type, await self._read(entry)), inside):
+                    table = await self._table(below, entry.length // BLOCKREF_BYTES)
+                    copies.append(await self._stage(entry, table.ljust(entry.length, b"\0")))
+            elif entry.key == self._live_key:
+                copies.append(await self._copy_live_root(entry))
+            elif self._steps.copies(entry.key):
+                copies.append(await self._copy(entry))
+        return _by_key(copies + own)
+
+    async def _copy_live_root(self, entry: Entry) -> Entry:
+        old = await self._at_target(partial(content_of, self._volume, self._steps.root.entry()))
+        self._tid = entry.mirror_tid
+        content = await self._with_copied_table(entry)
+        for field in PFS_IDENTITY:
+            content[field] = old[field]
+        return await self._stage(entry, content)
+
+    async def _copy(self, entry: Entry) -> Entry:
+        if entry.data_off not in self._copies:
+            self._copies[entry.data_off] = await self._stage(entry, await self._with_copied_table(entry))
+        copy = self._copies[entry.data_off]
+        return entry._replace(data_off=copy.data_off, check=copy.check)
+
+    async def _with_copied_table(self, entry: Entry) -> bytearray:
+        content = await self._read(entry)
+        for child in entries_in(entry.type, content):
+            table_of(entry.type, content).update(await self._copy(child))
+        return content
+
+    async def install(self) -> None:
+        """Let the target's next header lead to the copy. Raises ReadError."""
+        await self._adopt()
+        self._steps.root.bref.mirror_tid = self._tid  # no flush will tell the root in memory
+
+
+def _by_key(entries: list[Entry]) -> list[Entry]:
+    return sorted(entries, key=attrgetter("key"))
