@@ -6,6 +6,8 @@ from enum import StrEnum
 from random import Random
 from typing import Final
 
+from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.resynchronization.rebuilding import given_up_table, roots_on
 from hammer2_cluster.storage.device.crash import Write, apply, random_losses
 from hammer2_cluster.storage.device.device import DisconnectedError, check_block
 from hammer2_cluster.storage.tree.layout import (
@@ -15,6 +17,7 @@ from hammer2_cluster.storage.tree.layout import (
     UNIT_BYTES,
     header_offset,
 )
+from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume_header import SECOND_COPIES
 
 _ZEROS: Final = bytes(UNIT_BYTES)
@@ -47,6 +50,12 @@ class Image:
 
     pages: Mapping[int, bytes]
     """By offset. Missing pages are zeros."""
+
+
+def has_given_up_version(image: Image) -> bool:
+    """Return whether a disk has freed its version for a copy that is not complete yet."""
+    volume = at_once(open_volume(Disk(image)))
+    return any(at_once(given_up_table(volume, root)) for root in at_once(roots_on(volume)))
 
 
 class Disk:

@@ -4,8 +4,9 @@ from contextlib import suppress
 
 import pytest
 
-from hammer2_cluster.reference import NoSpaceError, ReferenceCluster, UnknownOutcomeError
+from hammer2_cluster.reference import NoSpaceError, ReferenceCluster, StoreError, UnknownOutcomeError, WouldBlockError
 from hammer2_cluster.reference import operations as op
+from hammer2_cluster.reference.inspection import disks_of
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings.cluster.interface.elements import find, make_block, make_inode, super_root
 from tests.support.reference_kit import assert_healthy
@@ -133,3 +134,96 @@ def test_a_full_node_catches_up_with_a_cluster_that_was_emptied(masters, slaves,
         assert cluster.resync(1)
         assert (cluster.entries(1), cluster.snapshots(1)) == ({b"file": b""}, {})
         assert_healthy(cluster)
+
+
+def miss_a_rewrite(cluster, node):
+    """Let a node miss the replacement of more than half of its disk."""
+    add_file(cluster, [65536] * 4)
+    assert cluster.resync(node)
+    cluster.fail(node)
+    delete(cluster, BALLAST)
+    add_file(cluster, [32768] * 8)
+    with cluster.lock() as file:
+        file.modify(b"new")
+
+
+def test_a_master_keeps_its_version_while_only_one_other_has_a_newer_one(cluster):
+    miss_a_rewrite(cluster, 2)
+    cluster.fail(0)
+    cluster.reconnect(2)
+    for _ in range(2):
+        with pytest.raises(NoSpaceError, match="reconnect and resync node 0"):
+            cluster.resync(2)
+    assert cluster.nodes[2].data == b""
+    cluster.reconnect(0)
+    assert cluster.resync(2)
+    assert_healthy(cluster)
+
+
+def test_two_holders_of_five_are_too_few_to_give_up_a_version():
+    with ReferenceCluster(5) as cluster:
+        cluster.fail(3)
+        miss_a_rewrite(cluster, 4)
+        cluster.fail(0)
+        cluster.reconnect(4)
+        with pytest.raises(NoSpaceError):
+            cluster.resync(4)
+        cluster.reconnect(3)  # its disk is empty, so it can make the majority
+        assert cluster.resync(4)
+        assert cluster.nodes[4].data == b"new"
+
+
+def test_a_master_without_a_version_is_never_read_and_lets_the_cluster_lose_another(cluster):
+    miss_a_rewrite(cluster, 2)
+    cluster.reconnect(2)
+    assert not cluster.resync(2, halfway=True)
+    assert (cluster.entries(2), cluster.damaged_blocks(2)) == ({}, [])
+    cluster.fail(0)
+    cluster.restart()
+    with pytest.raises(WouldBlockError):
+        cluster.lock(shared=True)
+    assert cluster.resync(2)
+    with cluster.lock(shared=True) as file:
+        assert file.data == b"new"
+
+
+def test_a_soft_master_that_gives_up_its_version_keeps_its_writes():
+    with ReferenceCluster(1, soft_masters=1) as cluster:
+        miss_a_rewrite(cluster, 1)
+        cluster.reconnect(1)
+        with cluster.lock(soft=1) as file:
+            file.modify(b"soft")
+        assert not cluster.resync(1, halfway=True)
+        assert (cluster.entries(1), cluster.pending(1)) == ({}, {b"file": b"soft"})
+        [conflict] = cluster.merge(1)
+        assert (cluster.entries(1)[b"file"], cluster.entries(1)[conflict.copy]) == (b"new", b"soft")
+
+
+def test_a_soft_member_without_a_version_is_not_read():
+    with ReferenceCluster(1, soft_slaves=1) as cluster:
+        miss_a_rewrite(cluster, 1)
+        cluster.reconnect(1)
+        assert not cluster.resync(1, halfway=True)
+        with pytest.raises(StoreError, match="resync"):
+            cluster.lock(soft=1, shared=True)
+
+
+@pytest.mark.parametrize("takes_a_snapshot", [False, True])
+def test_a_resync_does_not_read_the_unchanged_snapshots(takes_a_snapshot):
+    def reads_beside(snapshots):
+        with ReferenceCluster(1, slaves=1) as cluster:
+            for number in range(snapshots):
+                snapshot(cluster, number)
+            assert cluster.resync(1)
+            with cluster.lock() as file:
+                file.modify(b"new")
+            if takes_a_snapshot:
+                snapshot(cluster, snapshots)
+            phases = []
+            for disk in disks_of(cluster):
+                disk.on_phase = phases.append
+            assert cluster.resync(1)
+            assert cluster.snapshots(1) == cluster.snapshots(0)
+            return phases.count("read")
+
+    assert reads_beside(50) < reads_beside(10) + 20

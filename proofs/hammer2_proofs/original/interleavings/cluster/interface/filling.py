@@ -1,13 +1,13 @@
 """Each way of filling a disk meets each amount of free space.
 
 A run repeats one kind of commit until it is refused. The refusal must be NoSpaceError, and must change nothing. Files
-and snapshots must then be deletable, until a large write fits. A node that has missed the deletions must catch up.
+and snapshots must then be deletable, until a large write fits. A node must catch up whatever it has missed.
 """
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
-from itertools import count
+from itertools import count, product
 from random import Random
 from typing import Final
 
@@ -43,6 +43,8 @@ _BALLAST: Final = 1 << 50
 _FIRST_KEY: Final = 100
 _FREE_KIB: Final = range(16, 48)
 _SMALL_AMOUNTS: Final = 12
+_AT_ONCE: Final = 8
+_DEEP_DRAWS: Final = 8
 _HALF_A_DISK: Final = range(0, 4 * LARGEST_BLOCK, LARGEST_BLOCK)
 
 
@@ -128,6 +130,15 @@ def _until_refused(cluster: ClusterInForm, commit: Callable[[int], None]) -> Non
             return
 
 
+def _fits(cluster: ClusterInForm, change: Callable[[Lock, int], object], number: int) -> bool:
+    try:
+        with cluster.lock_directory() as directory:
+            change(directory, number)
+    except NoSpaceError:
+        return False
+    return True
+
+
 def _empty(cluster: ClusterInForm) -> None:
     """Delete the deepest file, further ones if possible, each snapshot and the ballast. A large write must then fit."""
     with cluster.lock_directory() as directory:
@@ -175,11 +186,10 @@ def a_full_node_follows_an_emptied_cluster(way: str, size: str, free_kib: int, s
     last = form.masters + slaves - 1
     with ClusterInForm(form, size, clients=1, slaves=slaves) as cluster:
         _leave_free(cluster, free_kib)
-        with suppress(NoSpaceError):
-            for number in count():
-                cluster.resync(last)  # a slave has its own tables, so it may be full sooner
-                with cluster.lock_directory() as directory:
-                    WAYS[way](directory, number)
+        for number in count():
+            expect(cluster.resync(last), True)
+            if not _fits(cluster, WAYS[way], number):
+                break
         keys = [key for key in _keys_in_directory(cluster) if key != FILE]
         _delete_entry(cluster, keys.pop(0))
         cluster.resync(last)
@@ -191,6 +201,70 @@ def a_full_node_follows_an_emptied_cluster(way: str, size: str, free_kib: int, s
         expect(cluster.resync(last), True)
         expect((cluster.entries(last), cluster.snapshots(last)), (cluster.entries(0), {}))
         expect_health(cluster)
+
+
+def _scatter(directory: Lock, number: int) -> None:
+    dice = Random(number)  # noqa: S311 - a test must repeat its draws
+    for _ in range(_AT_ONCE):
+        make_block(directory, directory.cluster, dice.getrandbits(62), keybits=0)
+
+
+def _fill_with_scattered_keys(cluster: ClusterInForm) -> None:
+    for number in count():
+        if not _fits(cluster, _scatter, number):
+            return
+
+
+def _rewrite_ballast(cluster: ClusterInForm) -> None:
+    free_kib = engine_of(cluster).roots()[0].volume.freemap.free_bytes >> 10
+    _delete_entry(cluster, _BALLAST)
+    _leave_free(cluster, max(free_kib, _FREE_KIB.start))
+
+
+def _rewrite_and_share(cluster: ClusterInForm) -> None:
+    _rewrite_ballast(cluster)
+    for number in range(2 * SET_COUNT):
+        _fits(cluster, WAYS["edits and snapshots"], number)
+
+
+def _delete_scattered_keys(cluster: ClusterInForm) -> None:
+    for key in _keys_in_directory(cluster)[1::_AT_ONCE]:
+        if key not in (FILE, _BALLAST):
+            _delete_entry(cluster, key)
+
+
+_Work = Callable[[ClusterInForm], None]
+ABSENCES: Final[Mapping[str, tuple[_Work, _Work]]] = {
+    "all of the filling": (lambda _: None, _fill_with_scattered_keys),
+    "scattered deletions": (_fill_with_scattered_keys, _delete_scattered_keys),
+    "a rewrite": (partial(_leave_free, free_kib=_FREE_KIB.stop), _rewrite_ballast),
+    "a rewrite and snapshots": (partial(_leave_free, free_kib=_FREE_KIB.stop), _rewrite_and_share),
+}
+"""The work that a node takes part in, and the work that it misses."""
+
+
+def a_node_catches_up_whatever_it_has_missed(absence: str, slaves: int, draw: int, form: Form) -> None:
+    """Its first resync loses a node, which the draw selects together with the moment. All clients then crash."""
+    last = form.masters + slaves - 1
+    before, missed = ABSENCES[absence]
+    dice = Random(draw)  # noqa: S311 - a test must repeat its draws
+    with ClusterInForm(form, clients=1, slaves=slaves) as cluster:
+        before(cluster)
+        expect(cluster.resync(last), True)
+        cluster.fail(last)
+        missed(cluster)
+        acknowledged = cluster.entries(0), cluster.snapshots(0), _keys_in_directory(cluster)
+        cluster.reconnect(last)
+        lost, phase = dice.choice([(0, Phase.READ), *((last, phase) for phase in Phase)])
+        cluster.fail(lost, during=phase)
+        cluster.resync(last)
+        cluster.cancel_planned_failures()
+        for node in nodes_in(cluster, NodeState.FAILED):
+            cluster.reconnect(node)
+        cluster.restart()
+        expect(cluster.resync(last), True)
+        heal(cluster)
+        expect((cluster.entries(last), cluster.snapshots(last), _keys_in_directory(cluster)), acknowledged)
 
 
 def _keys_in_directory(cluster: ClusterInForm) -> list[int]:
@@ -250,3 +324,9 @@ def fillings(seed: int, *, deep: bool) -> Iterator[Outcome]:
             arguments = {"way": way, "size": dice.choice(["small", "large"]), "free_kib": free_kib}
             yield Outcome(a_full_node_follows_an_emptied_cluster, {**arguments, "slaves": 0, "form": form(3)})
             yield Outcome(a_full_node_follows_an_emptied_cluster, {**arguments, "slaves": 1, "form": form(1)})
+    for absence, _ in product(ABSENCES, range(_DEEP_DRAWS if deep else 1)):
+        slaves = dice.choice([0, 0, 1])
+        arguments = {"absence": absence, "slaves": slaves, "draw": dice.getrandbits(16)}
+        yield Outcome(
+            a_node_catches_up_whatever_it_has_missed, {**arguments, "form": form(1, 2) if slaves else form(3)}
+        )
