@@ -243,6 +243,26 @@ def test_full_node_without_removable_snapshots_waits_for_space() -> None:
     assert cluster.watchers[2].removed_snapshots == []
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("size", "catches_up"), [(SMALL, True), (2 * SMALL, False)], ids=["same size", "smaller"])
+def test_full_node_gives_up_its_version_if_the_new_one_fits_in_its_place(size: int, catches_up: bool) -> None:
+    devices = [*memory(2, size), *memory(1, SMALL)]
+    make(devices)
+    old = {b"old": b"1" * 250_000}
+    commit(devices, storing(old))
+    cluster = Cluster(watched=True, memories=devices)
+    cluster.failures.disconnected(2)
+    cluster.sim.run(0, cluster.sessions[0].write(lambda: cluster.filesystems[0].remove(b"old")))
+    cluster.sim.run(0, cluster.put(0, b"new", b"2" * (size // 2 - 12_000)))
+    cluster.sim.settle()
+    before = tree_of(deref(reopen(devices).volumes[2]))
+    cluster.failures.returned(2)
+    cluster.sim.settle()
+    assert is_in_sync(cluster) == catches_up
+    assert catches_up or tree_of(deref(reopen(devices).volumes[2])) == before
+    assert not problems(devices[2])
+
+
 @pytest.mark.claims("C94")
 def test_snapshot_is_kept_if_its_removal_fails() -> None:
     devices = with_snapshots()

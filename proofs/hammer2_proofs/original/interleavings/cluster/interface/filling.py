@@ -5,7 +5,7 @@ and snapshots must then be deletable, until a large write fits. A node must catc
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from functools import partial
 from itertools import count, product
 from random import Random
@@ -198,21 +198,23 @@ def a_full_node_follows_an_emptied_cluster(way: str, size: str, free_kib: int, s
         for key in reversed(keys):
             _delete_entry(cluster, key)
         cluster.reconnect(last)
+        if not slaves:
+            cluster.fail(0)  # so it may not give up its version
         expect(cluster.resync(last), True)
         expect((cluster.entries(last), cluster.snapshots(last)), (cluster.entries(0), {}))
-        expect_health(cluster)
+        heal(cluster)
 
 
-def _scatter(directory: Lock, number: int) -> None:
-    dice = Random(number)  # noqa: S311 - a test must repeat its draws
-    for _ in range(_AT_ONCE):
+def _scatter(dice: Random, directory: Lock, blocks: int) -> None:
+    for _ in range(blocks):
         make_block(directory, directory.cluster, dice.getrandbits(62), keybits=0)
 
 
 def _fill_with_scattered_keys(cluster: ClusterInForm) -> None:
-    for number in count():
-        if not _fits(cluster, _scatter, number):
-            return
+    scatter = partial(_scatter, Random(1))  # noqa: S311 - a test must repeat its draws
+    for blocks in (_AT_ONCE**2, _AT_ONCE, 1):
+        while _fits(cluster, scatter, blocks):
+            pass
 
 
 def _rewrite_ballast(cluster: ClusterInForm) -> None:
@@ -235,7 +237,6 @@ def _delete_scattered_keys(cluster: ClusterInForm) -> None:
 
 _Work = Callable[[ClusterInForm], None]
 ABSENCES: Final[Mapping[str, tuple[_Work, _Work]]] = {
-    "all of the filling": (lambda _: None, _fill_with_scattered_keys),
     "scattered deletions": (_fill_with_scattered_keys, _delete_scattered_keys),
     "a rewrite": (partial(_leave_free, free_kib=_FREE_KIB.stop), _rewrite_ballast),
     "a rewrite and snapshots": (partial(_leave_free, free_kib=_FREE_KIB.stop), _rewrite_and_share),
@@ -257,7 +258,8 @@ def a_node_catches_up_whatever_it_has_missed(absence: str, slaves: int, draw: in
         cluster.reconnect(last)
         lost, phase = dice.choice([(0, Phase.READ), *((last, phase) for phase in Phase)])
         cluster.fail(lost, during=phase)
-        cluster.resync(last)
+        with suppress(NoSpaceError) if lost != last else nullcontext():  # it may then have to keep its version
+            cluster.resync(last)
         cluster.cancel_planned_failures()
         for node in nodes_in(cluster, NodeState.FAILED):
             cluster.reconnect(node)
@@ -265,6 +267,17 @@ def a_node_catches_up_whatever_it_has_missed(absence: str, slaves: int, draw: in
         expect(cluster.resync(last), True)
         heal(cluster)
         expect((cluster.entries(last), cluster.snapshots(last), _keys_in_directory(cluster)), acknowledged)
+
+
+def an_empty_master_restores_the_quorum(form: Form) -> None:
+    """The others have filled their disks at scattered keys, for which an insertion in key order needs more tables."""
+    with ClusterInForm(form, clients=1) as cluster:
+        cluster.fail(2)
+        _fill_with_scattered_keys(cluster)
+        cluster.fail(0)
+        cluster.reconnect(2)
+        expect(cluster.resync(2), True)
+        heal(cluster)
 
 
 def _keys_in_directory(cluster: ClusterInForm) -> list[int]:
@@ -324,6 +337,7 @@ def fillings(seed: int, *, deep: bool) -> Iterator[Outcome]:
             arguments = {"way": way, "size": dice.choice(["small", "large"]), "free_kib": free_kib}
             yield Outcome(a_full_node_follows_an_emptied_cluster, {**arguments, "slaves": 0, "form": form(3)})
             yield Outcome(a_full_node_follows_an_emptied_cluster, {**arguments, "slaves": 1, "form": form(1)})
+    yield Outcome(an_empty_master_restores_the_quorum, {"form": Form(3)})
     for absence, _ in product(ABSENCES, range(_DEEP_DRAWS if deep else 1)):
         slaves = dice.choice([0, 0, 1])
         arguments = {"absence": absence, "slaves": slaves, "draw": dice.getrandbits(16)}
