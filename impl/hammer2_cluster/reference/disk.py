@@ -7,9 +7,12 @@ from random import Random
 from typing import Final
 
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.replication.resynchronization.rebuilding import given_up_table, roots_on
+from hammer2_cluster.replication.resynchronization.rebuilding import roots_on
 from hammer2_cluster.storage.device.crash import Write, apply, random_losses
 from hammer2_cluster.storage.device.device import DisconnectedError, check_block
+from hammer2_cluster.storage.files.pfs import LABEL
+from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.layout import (
     HEADER_COUNT,
     MIN_VOLUME_BYTES,
@@ -18,6 +21,7 @@ from hammer2_cluster.storage.tree.layout import (
     header_offset,
 )
 from hammer2_cluster.storage.tree.making import open_volume
+from hammer2_cluster.storage.tree.volume import entries_in
 from hammer2_cluster.storage.tree.volume_header import SECOND_COPIES
 
 _ZEROS: Final = bytes(UNIT_BYTES)
@@ -55,7 +59,9 @@ class Image:
 def has_given_up_version(image: Image) -> bool:
     """Return whether a disk has freed its version for a copy that is not complete yet."""
     volume = at_once(open_volume(Disk(image)))
-    return any(at_once(given_up_table(volume, root)) for root in at_once(roots_on(volume)))
+    [root] = (root for root in at_once(roots_on(volume)) if root.key == dirhash(LABEL))
+    content, _ = at_once(volume.read(root))
+    return any(entry.check == GIVEN_UP_CHECK for entry in entries_in(root.type, content))
 
 
 class Disk:

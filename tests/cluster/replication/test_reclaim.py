@@ -260,7 +260,7 @@ def test_full_node_gives_up_its_version_if_the_new_one_fits_in_its_place(size: i
     cluster.sim.settle()
     assert is_in_sync(cluster) == catches_up
     assert catches_up or tree_of(deref(reopen(devices).volumes[2])) == before
-    assert not problems(devices[2])
+    assert not problems(devices)
 
 
 @pytest.mark.claims("C94")

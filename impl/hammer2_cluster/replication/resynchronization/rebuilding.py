@@ -21,6 +21,7 @@ from hammer2_cluster.storage.files.blocks import super_root_entry
 from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK, Entry, offset_of, pack
+from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.check_codes import check_code
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import InodeData
@@ -43,10 +44,10 @@ _REMAINS_RADIX: Final = MIN_RADIX + 2
 """Such an extent holds the super-root, the root and its unreadable table."""
 
 
-async def given_up_table(volume: Volume, root: Entry) -> Entry | None:
-    """Return the table that stands for the version of a root, if that was given up. Raises ReadError."""
-    content, _ = await volume.read(root)
-    return next((entry for entry in entries_in(root.type, content) if entry.check == GIVEN_UP_CHECK), None)
+async def given_up_table(root: StoredChain) -> Entry | None:
+    """Return the table that stands for the version of a locked root, if that was given up."""
+    entries = [] if root.error else entries_in(root.bref.type, deref(root.content))
+    return next((entry for entry in entries if entry.check == GIVEN_UP_CHECK), None)
 
 
 async def roots_on(volume: Volume) -> list[Entry]:
@@ -177,7 +178,7 @@ class ExactCopy(_NewTree):
             _, entry = volume.staged.popitem()
             if not volume.freemap.count(entry.data_off):
                 volume.freemap.give_back_unwritten(entry.data_off)
-        table = await given_up_table(volume, self._steps.root.entry())
+        table = await given_up_table(self._steps.root)
         if table is not None and table.length == UNIT_BYTES:
             self._spare_units.append(table.data_off)
         return [*filter(self._stays, await roots_on(volume))]
