@@ -44,7 +44,7 @@ _REMAINS_RADIX: Final = MIN_RADIX + 2
 """Such an extent holds the super-root, the root and its unreadable table."""
 
 
-async def given_up_table(root: StoredChain) -> Entry | None:
+def given_up_table(root: StoredChain) -> Entry | None:
     """Return the table that stands for the version of a locked root, if that was given up."""
     entries = [] if root.error else entries_in(root.bref.type, deref(root.content))
     return next((entry for entry in entries if entry.check == GIVEN_UP_CHECK), None)
@@ -178,7 +178,7 @@ class ExactCopy(_NewTree):
             _, entry = volume.staged.popitem()
             if not volume.freemap.count(entry.data_off):
                 volume.freemap.give_back_unwritten(entry.data_off)
-        table = await given_up_table(self._steps.root)
+        table = given_up_table(self._steps.root)
         if table is not None and table.length == UNIT_BYTES:
             self._spare_units.append(table.data_off)
         return [*filter(self._stays, await roots_on(volume))]
