@@ -17,7 +17,7 @@ from hammer2_cluster.storage.device.device import (
     WriteError,
 )
 from hammer2_cluster.storage.tree.block_table import BlockTable
-from hammer2_cluster.storage.tree.blockref import Entry, bref_of, size_of
+from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK, Entry, bref_of, size_of
 from hammer2_cluster.storage.tree.chain import StoredChain, table_in
 from hammer2_cluster.storage.tree.check_codes import check_code, matches
 from hammer2_cluster.storage.tree.content import Content
@@ -256,7 +256,7 @@ class Volume:
             chain.error = Error.IO
             self.note_unreadable(chain.place, failure)
             return
-        if error:
+        if error and chain.check != GIVEN_UP_CHECK:
             self.note_unreadable(chain.place)
         if chain.data is None:  # another holder of a shared lock may have loaded it first
             chain.data = data
@@ -271,6 +271,8 @@ class Volume:
         """Return a block's content, and CHECK if it does not match its check code. Raises ReadError."""
         if not is_an_extent(entry.data_off, self.header.size):
             raise ReadError(f"an entry says block {entry.data_off:#x}, which is none")
+        if entry.check == GIVEN_UP_CHECK:  # it has no content, which is no fault of the disk
+            return bytearray(entry.length), Error.CHECK
         data = bytearray(await self.device.read(entry.offset, entry.length))
         good = matches(entry.methods, entry.check, data)
         self.has_bad_check_code |= not good
