@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference.contents import OF_A_LIVE_ROOT, Element, elements_in, with_zeros
-from hammer2_cluster.reference.disk import Disk, Image
+from hammer2_cluster.reference.disk import Disk, Image, has_given_up_version
 from hammer2_cluster.reference.inspection import StrictCluster
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.replication.state.actions import Action
@@ -26,7 +26,7 @@ from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.replication.survival.notation import shown
 from hammer2_proofs.replication.traces import Flushed, PageRun, Promised, Read, decision_of, tid_of
 from hammer2_proofs.support.promises import Violation, require
-from hammer2_spec.replication.survival import Epoch, Tid
+from hammer2_spec.replication.survival import Epoch, Tid, is_majority
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefFlag
 
 FOLLOWS: Final = "every_step_follows_the_proved_protocol"
@@ -140,6 +140,11 @@ class Follower:
         before = self.run.state.masters[master]
         require(promised >= before.promised, f"a promise never falls, but epoch {before.promised} became {promised}")
         is_unchanged = content == self._contents.setdefault(tid, content)
+        if not is_unchanged and tid == before.disk.tid and has_given_up_version(image):
+            state = self.run.state  # to the protocol the master keeps its version, so no majority may ever choose that
+            newer = {number for number, other in enumerate(state.masters) if other.disk.tid > tid}
+            require(is_majority(state, newer), f"version {shown(tid)} is given up, but too few have a newer one")
+            return
         require(is_unchanged, f"a tid never changes its content, but version {shown(tid)} had another one before")
         if tid != before.disk.tid:
             self.run.follow(Flushed(master, tid, self._first_tids.setdefault(content, tid), frozenset()))

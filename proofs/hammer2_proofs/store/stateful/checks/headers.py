@@ -8,6 +8,7 @@ without a power loss. It also checks that the epoch which a disk has promised ne
 from typing import Final
 
 from hammer2_cluster.storage.device.crash import Write
+from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK
 from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, NODE_OFFSET, PROMISE_OFFSET, header_offset
 from hammer2_cluster.storage.tree.promises import promised_in
 from hammer2_cluster.storage.tree.volume_header import VolumeHeader
@@ -64,12 +65,25 @@ class Headers:
         PROMISE.require(
             drive.has_durable_name or not version.tid, f"node {node} is filled before its file name is durable"
         )
+        if any(block.entry.check == GIVEN_UP_CHECK for block in version.damaged):
+            self._check_given_up(node, drive.disk.version, version)
+            return
         for block in version.damaged:
             is_synced = block.data == drive.cache.get(block.entry.offset, len(block.data))
             place = f"block {block.entry.offset:#x} of its tree"
             PROMISE.require(is_synced, f"node {node} gets a header before {place} is synced")
             PROMISE.require(node in self._history.damaged, f"node {node} gets a header although {place} is damaged")
         self._world.events.prepared(node, version)
+
+    def _check_given_up(self, node: int, before: Version, version: Version) -> None:
+        """Its files count as damaged until the copy is complete."""
+        world = self._world
+        PROMISE.require(version.tid == before.tid, f"node {node} gets a new tid without a version")
+        if not any(block.entry.check == GIVEN_UP_CHECK for block in before.damaged):
+            newer = [other for other in world.masters if world.disk(other).tid > version.tid]
+            is_spare = len(newer) >= world.majority or bool(self._history.restored)
+            PROMISE.require(is_spare, f"node {node} gives up its version, but only masters {newer} have a newer one")
+        self._history.damaged.add(node)
 
     def _synced(self, drive: Drive, before: Disk) -> None:
         if before.image.get(0, NODE_OFFSET) != drive.disk.image.get(0, NODE_OFFSET):
