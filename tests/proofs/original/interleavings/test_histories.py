@@ -2,8 +2,11 @@
 
 import pytest
 
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings.cluster.trees.histories import History
+from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
+from hammer2_proofs.original.interleavings.cluster.trees.search import Case
 from hammer2_proofs.original.interleavings.parts import Trees
 
 SHARING = "hammer2_cluster.replication.resynchronization.snapshot_copy:SnapshotCopy._in_shared_tables"
@@ -45,3 +48,12 @@ def test_a_failing_history_is_shortened_and_its_program_repeats_it():
             exec(failure.program, {})  # noqa: S102 - the program is ours
     assert "History(seed=1, length=1)" in failure.program
     exec(failure.program, {})  # noqa: S102 - as above
+
+
+def test_a_resync_tells_apart_two_new_snapshots_with_one_key_and_one_tid():
+    first, second, snapshot = (ROOT, 1 << 32), (ROOT, 2 << 32), (dirhash(b"low"),)
+    Case(
+        "twin directories",
+        before=[[("edit", first), ("edit", second)], [("snapshot", first, "low")]],
+        missed=[[("delete", snapshot, 0), ("snapshot", second, "low")]],
+    ).run()
