@@ -1,4 +1,4 @@
-"""`make verify`, `make verify-quick` and `make test` beside 0.10.0, and the first one's pieces. It takes 15 minutes."""
+"""`make verify`, `make verify-quick` and `make test` beside 0.11.0, and the first one's pieces. It takes 15 minutes."""
 
 import heapq
 import json
@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,7 +20,7 @@ from bench import ROOT, Figure
 from bench._process import Command
 from bench._release import checkout_of, pythons
 
-PEER = "0.10.0"
+PEER = "0.11.0"
 QUICK_CHECKS_PASSED = "the quick checks have passed"
 SAMPLE_SECONDS = 0.2
 
@@ -99,9 +100,9 @@ def figures() -> Iterator[Figure]:
     yield Figure("the end of the quick checks", 100 * present.quick_end, "% of the run", at_most=33.3)
     for cores in (4, 8, 16):
         yield Figure(f"on {cores} cores, computed", _duration([present.own, *present.pieces], cores), "s")
-    with ThreadPoolExecutor() as pool:
-        peer_tests = [pool.submit(_cpu_seconds_of, checkout_of(PEER), "test") for _ in peers]
-        quick, tests = (_cpu_seconds_of(ROOT, target) for target in ("verify-quick", "test"))
-    yield Figure(f"make verify-quick ({quick:.0f} CPU-s) beside verify", quick / present.total, "times", at_most=0.25)
-    for released in peer_tests:
-        yield Figure(f"make test ({tests:.0f} CPU-s) beside {PEER}", tests / released.result(), "times", at_most=1.1)
+    for target, at_most in ("verify-quick", 0.6), ("test", 1.1):
+        with ThreadPoolExecutor() as pool:
+            checkouts = [ROOT, *(checkout_of(PEER) for _ in peers)]
+            own, *released = pool.map(partial(_cpu_seconds_of, target=target), checkouts)
+        for seconds in released:
+            yield Figure(f"make {target} ({own:.0f} CPU-s) beside {PEER}", own / seconds, "times", at_most=at_most)
