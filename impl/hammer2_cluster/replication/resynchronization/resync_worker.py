@@ -102,7 +102,7 @@ class SynchronizationThread:
             self._stop_work()
             await self._on.wait(self._may_go_on, f"a failure of node {self._target}")
             self.is_at_work = True
-            removed = len(self._resync.removed_snapshots)
+            drops = self._resync.reclaimer.drops
             departures = self._failures.departures
             try:
                 await self._synchronize()
@@ -111,7 +111,7 @@ class SynchronizationThread:
             except (DeviceError, BadVolumeError, UnavailableError, TooLate) as error:
                 if self._target in self._failures.lent:
                     continue  # a soft write has taken the node, which has not failed
-                has_freed_space = len(self._resync.removed_snapshots) > removed
+                has_freed_space = self._resync.reclaimer.drops > drops
                 has_lost_a_node = self._failures.departures > departures
                 self.trouble = str(error)
                 failures_in_a_row = 0 if has_freed_space or has_lost_a_node else failures_in_a_row + 1

@@ -6,6 +6,7 @@ from itertools import count
 
 import pytest
 
+import hammer2_cluster
 import hammer2_cluster as h2
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks.compaction import compact
@@ -207,3 +208,28 @@ def test_a_snapshot_costs_a_slave_about_as_much_as_its_master(tmp_path, changes)
             assert all(report.in_step for report in cluster.resync())
         master, slave = (free - node.free for free, node in zip(before, cluster.status().nodes, strict=True))
     assert slave <= 1.2 * master, "the slave needs more space"
+
+
+@pytest.mark.slow
+def test_one_resync_suffices_for_a_node_that_must_drop_a_deleted_snapshot_and_then_its_version(tmp_path):
+    def fill(cluster, prefix):
+        with pytest.raises(hammer2_cluster.NoSpaceError):  # noqa: PT012 - any of the puts may be the one
+            for number in range(99):
+                cluster.put(f"{prefix}{number}", bytes([number + 1]) * 30_000)
+
+    store = tmp_path / "store"
+    with hammer2_cluster.create(store, size=1 << 20) as cluster:
+        cluster.put("big", b"x" * (256 << 10))
+        cluster.snapshot("deleted")
+        cluster.remove("big")
+        fill(cluster, "old")
+    (store / "2.img").rename(tmp_path / "away")
+    with hammer2_cluster.open(store) as cluster:
+        cluster.delete_snapshot("deleted")
+        for name in cluster.names()[::2]:
+            cluster.remove(name)
+        fill(cluster, "new")
+    (tmp_path / "away").rename(store / "2.img")
+    with hammer2_cluster.open(store, auto_resync=False) as cluster:
+        cluster.resync()
+    assert len({node.tid for node in hammer2_cluster.status(store).nodes}) == 1

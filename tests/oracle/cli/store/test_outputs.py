@@ -148,3 +148,12 @@ def test_the_place_of_a_linked_image_is_no_output(store, tmp_path):
     assert refused("get", store, "file", tmp_path / "image").endswith("is an image of the store")
     (tmp_path / "image").unlink()
     assert refused("get", store, "file", tmp_path / "image").endswith("is an image of the store")
+
+
+@pytest.mark.parametrize("name", ["receipt", "seen", "keys/client.secret", "0.img.leftover"])
+def test_get_replaces_none_of_the_stores_own_files(store, name):
+    (store / "keys").mkdir(exist_ok=True)
+    (store / name).touch()
+    before = (store / name).read_bytes()
+    refused("get", store, "file", store / name)
+    assert (store / name).read_bytes() == before
