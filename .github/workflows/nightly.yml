@@ -23,7 +23,7 @@ jobs:
           - part: plain-port
             names: plain-port
           - part: store
-            names: schedules state-machine survival
+            names: state-machine survival
           - part: mutation
             names: mutation needs operations-mutation wrong-ports
           - part: interleavings

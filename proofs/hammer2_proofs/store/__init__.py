@@ -1,1 +1,1 @@
-"""The checks of the file store: the model of its locks, the schedule explorer and the simulation."""
+"""The checks of the file store: the model of its locks, the simulation and the enumeration of conditions."""

@@ -14,6 +14,7 @@ import click
 
 from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, is_still_exposed, stored
 from hammer2_proofs.store.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, drawn, exhaustive
+from hammer2_proofs.store.stateful.races import RACES
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.paths import INSTALLED, ROOT
 from hammer2_proofs.support.progress import progress_display
@@ -58,7 +59,13 @@ def _renew_stored_programs() -> None:
 
 
 @click.command(help=__doc__)
-@click.option("--depth", type=click.IntRange(0, 4), default=2, show_default=True, help="Of the exhaustive search.")
+@click.option(
+    "--depth",
+    type=click.IntRange(0, 4),
+    default=2,
+    show_default=True,
+    help="Of the exhaustive search. 0 also leaves out the races.",
+)
 @click.option("--runs", type=click.IntRange(0, 10**6), default=30, show_default=True, help="Random programs.")
 @click.option("--seconds", type=click.IntRange(0), default=0, help="CPU time for more random programs after those.")
 @click.option("--bugs", is_flag=True, help="Also replay the program that has exposed each injected bug.")
@@ -69,7 +76,8 @@ def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False, seco
     if bugs and write:
         _renew_stored_programs()
     short = [*exhaustive(depth)]
-    fixed = [*short, RESYNC_WITHOUT_SPACE, *map(drawn, range(seed, seed + runs))]
+    races = [*chain.from_iterable(RACES.values())] if depth else []
+    fixed = [*short, *races, RESYNC_WITHOUT_SPACE, *map(drawn, range(seed, seed + runs))]
 
     def more() -> Iterator[Program]:
         nonlocal runs
@@ -91,7 +99,8 @@ def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False, seco
     replayed = "" if exposed is None else f"; stored programs expose {exposed} of {len(SIMULATED)} injected bugs"
     print(
         f"stateful: the store passes all {len(short)} sequences of up to {depth} of {len(SMALL)} steps on 3 local "
-        f"masters, and {runs} random programs on up to 5 local or served nodes and 3 clients (seed {seed}){replayed}"
+        f"masters, {len(races)} races of a write with a fault, and {runs} random programs on up to 5 local or served "
+        f"nodes and 3 clients (seed {seed}){replayed}"
     )
     if exposed is not None and exposed < (1 - MAX_LOST_SHARE) * len(SIMULATED):
         sys.exit(ExitStatus.DIFFER)

@@ -10,7 +10,7 @@ from hammer2_proofs.store.stateful.machine import ClusterMachine
 
 PARTS, RUNS = {"fuzz": (1, 200), "nightly": (50, 200)}.get(settings.get_current_profile_name(), (2, 25))
 RARE = {"Begin", "FreeSpace", "NoSpace", "NoSpaceForCopy", "Read", "SyncRefused"}
-"""Protocol actions that random runs seldom or never take. The schedule explorer must take all of them."""
+"""Protocol actions that random runs seldom or never take."""
 FAULTS = {"FlushFail", "GiveUp", "Preempt", "SyncInterrupt", "WriteFail"}
 """Actions that need a fault at one moment, which a few short runs may miss."""
 

@@ -260,8 +260,10 @@ class Operations(Run):
     # ---- further users of one engine, which can be paused between two steps of an operation
 
     def begin(self, kind: str, name: str, events: int, size: int = 700) -> None:
-        """Let another user of the first client's engine begin a change, and pause it after so many events."""
-        if self.world.model.undecided < 4:
+        """Let another user of the first client's engine begin a change or a "get", and pause it after some events."""
+        if kind == "get":
+            self._concurrently(lambda users: users.read(self._new_read(Read("get", "", name))), events)
+        elif self.world.model.undecided < 4:
             self.history.has_copied_files |= kind in ("rename", "overwrite")
             self._concurrently(lambda users: users.modify(self._new_change(kind, name, size)), events)
 

@@ -1,1 +1,0 @@
-"""Every schedule of the store: clients, nodes, failures and resynchronization, up to bounds."""
