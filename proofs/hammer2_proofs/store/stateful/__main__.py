@@ -13,7 +13,14 @@ from typing import Final
 import click
 
 from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, is_still_exposed, stored
-from hammer2_proofs.store.stateful.programs import RESYNC_WITHOUT_SPACE, SMALL, Program, drawn, exhaustive
+from hammer2_proofs.store.stateful.programs import (
+    REBUILD_WITHOUT_SPACE,
+    RESYNC_WITHOUT_SPACE,
+    SMALL,
+    Program,
+    drawn,
+    exhaustive,
+)
 from hammer2_proofs.store.stateful.races import RACES
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.paths import INSTALLED, ROOT
@@ -77,7 +84,7 @@ def main(depth: int, runs: int, bugs: bool, seed: int, write: bool = False, seco
         _renew_stored_programs()
     short = [*exhaustive(depth)]
     races = [*chain.from_iterable(RACES.values())] if depth else []
-    fixed = [*short, *races, RESYNC_WITHOUT_SPACE, *map(drawn, range(seed, seed + runs))]
+    fixed = [*short, *races, RESYNC_WITHOUT_SPACE, REBUILD_WITHOUT_SPACE, *map(drawn, range(seed, seed + runs))]
 
     def more() -> Iterator[Program]:
         nonlocal runs

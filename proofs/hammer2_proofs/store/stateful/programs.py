@@ -127,6 +127,11 @@ RESYNC_WITHOUT_SPACE: Final = Program(
     ),
 )
 """A resync must first free a deleted snapshot. Random programs seldom get there."""
+REBUILD_WITHOUT_SPACE: Final = Program(
+    Setup(disks="one small"),
+    (("change", ("put", "aa", 500_000)), ("fail", (2, "gone")), ("change", ("put", "aa", 500_000))),
+)
+"""The small node can catch up only if it gives up its version."""
 
 
 def exhaustive(depth: int) -> Iterator[Program]:

@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from hammer2_proofs.engines.mutation.injection import read_bugs
-from hammer2_proofs.store.stateful.programs import exhaustive
+from hammer2_proofs.store.stateful.programs import REBUILD_WITHOUT_SPACE, exhaustive
 from hammer2_proofs.store.stateful.races import RACES
 from hammer2_proofs.store.stateful.system import System
 
 BUGS = read_bugs(Path(__file__).with_name("standard_bugs.toml"))
-FAMILIES = {"one step": tuple(exhaustive(1)), **RACES}
+FAMILIES = {"one step": tuple(exhaustive(1)), "a node is full": (REBUILD_WITHOUT_SPACE,), **RACES}
 
 
 @pytest.mark.long

@@ -1,8 +1,8 @@
 """The promise of the healer: once the faults have ended, every node catches up, and known damage is repaired.
 
 This is a check of liveness. ``lag`` and ``damage`` read the simulated disks, and describe a problem that remains.
-``System`` passes them to ``await_end_of``, which fails if the problem outlasts a limit of virtual time. Nodes that lack
-space or have corruption in arbitrary blocks are exempt.
+``System`` passes them to ``await_end_of``, which fails if the problem outlasts a limit of virtual time. Nodes that
+cannot make room for the last version, or have corruption in arbitrary blocks, are exempt.
 """
 
 from collections.abc import Callable
@@ -29,10 +29,25 @@ class Healing:
     def healable_nodes(self) -> list[int]:
         """Return the nodes that are not corrupted and have space, or none if they are no majority of the masters."""
         world = self._world
-        newest = world.newest_version()
-        nodes = [n for n in world.nodes if n not in self._history.worn and world.disk(n).version.has_room_for(newest)]
+        nodes = [n for n in world.nodes if n not in self._history.worn and self._can_make_room(n)]
         voters = [n for n in nodes if n in world.masters and world.disk(n).tid]
         return nodes if len(voters) >= world.majority and len(world.nodes) > 1 else []
+
+    def _can_make_room(self, n: int) -> bool:
+        """Return whether the last version fits beside a node's own, or in its place while the others can spare that.
+
+        A soft master keeps its soft writes, and perhaps its whole version.
+        """
+        world = self._world
+        newest = world.newest_version()
+        own = world.disk(n).version
+        if own.has_room_for(newest):
+            return True
+        if n == world.soft_node or own.tid == newest.tid:
+            return False
+        versions = (world.disk(master).version for master in world.masters if master not in self._history.worn)
+        holders = [version for version in versions if version.tid == newest.tid and not version.damaged]
+        return len(holders) >= world.majority and all(version.fits_in_place_of(own) for version in holders)
 
     def lag(self) -> str:
         """Return how a node that can be healed is behind, or the empty string."""

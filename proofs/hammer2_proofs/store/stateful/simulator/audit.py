@@ -319,6 +319,10 @@ class Version:
         has_whole_chunks = math.ceil(needed / CHUNK_BYTES) + bool(needed) <= self._free_chunks
         return needed <= (usable if has_whole_chunks else usable // 2)
 
+    def fits_in_place_of(self, old: "Version") -> bool:
+        """Return whether all its blocks surely fit on another disk that has given up its version."""
+        return self.image.size - self.free_bytes + _BYTES_FOR_TABLES <= old.image.size
+
 
 def newest_on(disks: Iterable["Disk"]) -> Version:
     """Return the last confirmed version, from the disk that can read most of it."""
