@@ -104,7 +104,7 @@ def broken_clause(case: ModelledCase) -> str | None:
 @cache
 def mutants() -> list[Mutant]:
     """Return the mutants of the plain port."""
-    return [mutant for module in MODULES for mutant in mutate(import_module(module)).mutants]
+    return [mutant for module in MODULES for mutant in mutate(import_module(module))]
 
 
 def applied(mutant: Mutant) -> AbstractContextManager[None]:

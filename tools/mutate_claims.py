@@ -4,29 +4,33 @@ The mutants are in data/claim_mutants.toml. The exit status is 1 if one survives
 test fails without any mutation, and 3 if one times out or crashes.
 """
 
-import signal
 import sys
 from collections.abc import Sequence
-from dataclasses import replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final
 
 import click
 
+from hammer2_oracle.mutation import TIMEOUT_SECONDS, judge_by_command
+from hammer2_proofs.engines.mutation.driver import measure, print_judgement
 from hammer2_proofs.engines.mutation.injection import Bug, edited_text, read_bugs
 from hammer2_proofs.engines.mutation.mutants import Mutant
-from hammer2_proofs.engines.mutation.report import Options, Report
-from hammer2_proofs.engines.mutation.runner import Draw
-from hammer2_proofs.engines.mutation.score import MutationScore, measure
-from hammer2_proofs.support.status import ExitStatus
-from mutant_tests import judge, problem_without_mutants, unchanged
+from hammer2_proofs.engines.mutation.score import Judgement, Outcome
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
+PYTEST: Final = (sys.executable, "-m", "pytest", "-x", "--timeout=0")
+"""pytest would report its own timeout as a failed test."""
 
 
-def claim_of(bug: Bug) -> str:
-    """Return the number of the claim that a bug breaks."""
-    return bug.name.partition(" ")[0]
+def claim_of(name: str) -> str:
+    """Return the number of the claim that the bug of this name breaks."""
+    return name.partition(" ")[0]
+
+
+def function_of(test: str) -> str:
+    """Strip the file and parameters from a pytest node id."""
+    return test.partition("::")[2].partition("[")[0]
 
 
 def mutant_of(bug: Bug) -> Mutant:
@@ -35,25 +39,7 @@ def mutant_of(bug: Bug) -> Mutant:
         text = edited_text(*bug.edits)
     except ValueError as error:
         raise click.UsageError(f"{bug.name}: {error}") from None
-    return replace(unchanged(bug.edits[0].module), name=claim_of(bug), description=bug.name, text=text)
-
-
-def score_of(draw: Draw[Bug]) -> MutationScore:
-    """Run the test of each bug on its mutant. Raises click.UsageError if a test fails without one."""
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that judge ends the tests
-    mutants = {bug: mutant_of(bug) for bug in draw.chosen}
-    for module in sorted({mutant.module for mutant in mutants.values()}):
-        tests = sorted({bug.check for bug, mutant in mutants.items() if mutant.module == module})
-        if problem := problem_without_mutants(module, tests):
-            raise click.UsageError(problem)
-    results = (judge(mutants[bug], [bug.check]) for bug in draw)
-    return measure(f"{len({*map(claim_of, mutants)})} claims", results, draw.count)
-
-
-def experiment(options: Options) -> Report:
-    """Run the target `failures` of `python -m hammer2_oracle.mutation`."""
-    draw = options.draw([*read_bugs(FILE).values()])
-    return Report(score_of(draw), draw)
+    return Mutant(bug.name, bug.edits[0].function, 0, "listed", bug.name, bug.edits[0].module, text)
 
 
 @click.command(help=__doc__)
@@ -61,15 +47,23 @@ def experiment(options: Options) -> Report:
 @click.option("--file", type=click.Path(exists=True, path_type=Path), default=FILE, help="Where the mutants are.")
 def main(claims: Sequence[str], file: Path) -> None:
     """Run the mutants of the named claims, or of all."""
-    chosen = [bug for bug in read_bugs(file).values() if not claims or claim_of(bug) in claims]
-    if unknown := sorted({*claims} - {*map(claim_of, chosen)}):
+    bugs = {name: bug for name, bug in read_bugs(file).items() if not claims or claim_of(name) in claims}
+    if unknown := sorted({*claims} - {*map(claim_of, bugs)}):
         raise click.UsageError(f"no mutant takes {', '.join(unknown)} away")
-    score = score_of(Draw(chosen, sample=None, seed=0, seconds=None))
+
+    def test_of(mutant: Mutant) -> str:
+        return bugs[mutant.name].check
+
+    def judge(mutant: Mutant) -> Judgement:
+        outcome = judge_by_command([*PYTEST, test_of(mutant)], scratch, TIMEOUT_SECONDS, mutant).outcome
+        return Judgement(outcome, (function_of(test_of(mutant)),) if outcome is Outcome.KILLED else ())
+
+    with TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
+        score = measure([*map(mutant_of, bugs.values())], judge, report=print_judgement, check_of=test_of)
     print(score.summary)
-    unkilled = {*score.survivors, *score.inconclusive}
-    if again := dict.fromkeys(claim_of(bug) for bug in chosen if bug.name in unkilled):
+    if again := dict.fromkeys(claim_of(mutant.name) for mutant in (*score.survivors, *score.inconclusive)):
         print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(again)}")
-    sys.exit(ExitStatus.UNDECIDED if score.inconclusive and not score.survivors else score.status(len(chosen), 100))
+    sys.exit(score.status(100))
 
 
 if __name__ == "__main__":

@@ -25,7 +25,7 @@ jobs:
           - part: store
             names: schedules state-machine survival
           - part: mutation
-            names: mutation needs operations-mutation wrong-ports
+            names: mutation needs wrong-ports
           - part: interleavings
             names: interleavings interleavings-random real-cluster
           - part: original

@@ -11,7 +11,6 @@ import mutate_claims
 from hammer2_oracle.selfcheck.claims.ledger import checks
 from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_spec.original.claims import CLAIMS
-from mutant_tests import function_of
 
 BUGS = read_bugs(mutate_claims.FILE).values()
 IMPORT_FAILS = {
@@ -23,14 +22,14 @@ IMPORT_FAILS = {
 
 def test_every_claim_about_the_front_end_failures_and_resync_has_a_mutant() -> None:
     wanted = {f"C{n:02}" for n in (*range(2, 9), 23, 31, 32, 33, *range(70, 98))} & CLAIMS.keys()
-    assert {mutate_claims.claim_of(bug) for bug in BUGS} == wanted
+    assert {mutate_claims.claim_of(bug.name) for bug in BUGS} == wanted
 
 
 @pytest.mark.slow
 def test_the_test_of_each_mutant_checks_its_claim() -> None:
     every = checks()
     for bug in BUGS:
-        assert function_of(bug.check) in {check.name for check in every[mutate_claims.claim_of(bug)]}
+        assert mutate_claims.function_of(bug.check) in {check.name for check in every[mutate_claims.claim_of(bug.name)]}
 
 
 @pytest.mark.long
@@ -46,7 +45,7 @@ def test_the_test_of_each_mutant_checks_its_claim() -> None:
 def test_a_mutant_is_killed_only_if_its_test_runs_and_fails(
     changes: dict[str, str], status: int, said: str, tmp_path: Path
 ) -> None:
-    [bug] = [bug for bug in BUGS if mutate_claims.claim_of(bug) == "C71"]
+    [bug] = [bug for bug in BUGS if mutate_claims.claim_of(bug.name) == "C71"]
     edit = bug.edits[0]._replace(**changes)
     file = tmp_path / "mutants.toml"
     file.write_text(f'["{bug.name}"]\nedits = [{json.dumps(edit)}]\ncheck = "{bug.check}"')

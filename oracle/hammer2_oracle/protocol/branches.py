@@ -30,10 +30,10 @@ class Branches:
             (function.__module__, function.__name__): self.conditions.watched(
                 function, folded(inspect.getsource(function))
             )
-            for function in self._functions()
+            for function in self.functions()
         }
 
-    def _functions(self) -> list[FunctionType]:
+    def functions(self) -> list[FunctionType]:
         """Return the functions that the actions call, directly or not, in source order."""
         modules = [module.__name__ for module in MODULES]
 

@@ -2,37 +2,28 @@
 
 The score, called *strength* in the code, estimates how well a set of test vectors would detect a faulty port. Each
 mutant of ``resolve`` plays such a port, and is killed if it raises or answers a vector differently.
-``strength_operations`` and ``strength_protocol`` reuse ``score`` for the other kinds of vectors.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
 import hammer2_spec.original.decision.resolve
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.decision.rules import broken
+from hammer2_proofs.engines.mutation.driver import measure
 from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.engines.mutation.runner import run_mutants
-from hammer2_proofs.engines.mutation.score import MutantResult, MutationScore, Outcome
+from hammer2_proofs.engines.mutation.score import Judgement, MutationScore, Outcome
 from hammer2_proofs.original.operations.probes import text_of
 from hammer2_proofs.original.operations.specialised import Code
-from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_spec.original.decision.configuration import Configuration, Verdict
 from hammer2_spec.original.semantics import Semantics
 
-CPU_SECONDS: Final = 2.0
-"""The time limit for one mutant. A mutant that exceeds it is not killed."""
 LOOKED_AT: Final = 10
 """The number of killing vectors for which the violated properties are determined."""
 
 
-class TimeLimitExceeded(Exception):
-    """A mutant exceeded its time limit."""
-
-
-def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) -> MutationScore:
+def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1, processes: int = 1) -> MutationScore:
     """Run the vectors on every n-th mutant that changes the specification under these semantics.
 
     A survivor may be equivalent to the specification.
@@ -40,13 +31,14 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1) ->
     asked = [(vector.configuration, vector.answer) for vector in vectors]
     code = Code({"resolve": text_of(hammer2_spec.original.decision.resolve)}, semantics, ["resolve"])
 
-    def check(mutant: Mutant) -> set[str] | None:
-        with limited(CPU_SECONDS):
-            wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
-        return {name for answer in wrong for name in _violated_properties(*answer)} if wrong else None
+    def judge(mutant: Mutant) -> Judgement:
+        wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
+        violated = {name for answer in wrong for name in _violated_properties(*answer)}
+        return Judgement(Outcome.KILLED if wrong else Outcome.SURVIVED, tuple(violated))
 
-    mutants = mutate(hammer2_spec.original.decision.resolve).mutants[::every]
-    return score([mutant for mutant in mutants if code.is_changed_by("resolve", mutant.function, mutant.text)], check)
+    mutants = mutate(hammer2_spec.original.decision.resolve)[::every]
+    chosen = [mutant for mutant in mutants if code.is_changed_by("resolve", mutant.function, mutant.text)]
+    return measure(chosen, judge, processes)
 
 
 def _violated_properties(configuration: Configuration, right: Verdict, got: Verdict | None) -> list[str]:
@@ -71,33 +63,10 @@ def _differing(
         try:
             got = Verdict(*decide(*configuration, semantics))
             same = (got.outcome.text, *got[1:]) == answer
-        except (TimeLimitExceeded, MemoryError):
+        except MemoryError:
             raise
         except Exception:  # noqa: BLE001 - a mutant may raise anything
             yield configuration, right(*configuration, semantics), None
             return
         if not same:
             yield configuration, right(*configuration, semantics), got
-
-
-def limited(seconds: float) -> AbstractContextManager[None]:
-    """Raise TimeLimitExceeded after some seconds of CPU time."""
-    return cpu_limit(seconds, TimeLimitExceeded)
-
-
-def score(mutants: Sequence[Mutant], check: Callable[[Mutant], Iterable[str] | None]) -> MutationScore:
-    """Run a check on each mutant. It returns the violated properties, or None for a survivor, or times out."""
-    found = MutationScore()
-
-    def result_of(mutant: Mutant) -> MutantResult:
-        try:
-            violated = check(mutant)
-        except TimeLimitExceeded:
-            return MutantResult(mutant, Outcome.TIMED_OUT)
-        except (ChildProcessError, MemoryError):
-            return MutantResult(mutant, Outcome.CRASHED)
-        return MutantResult(mutant, Outcome.SURVIVED if violated is None else Outcome.KILLED, (*(violated or ()),))
-
-    if len(run_mutants(map(result_of, mutants), len(mutants), found.add)) < len(mutants):
-        raise KeyboardInterrupt  # a partial score would be misleading
-    return found

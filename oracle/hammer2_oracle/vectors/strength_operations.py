@@ -1,44 +1,51 @@
 """The mutation score of operation traces.
 
 The score, called *strength* in the code, estimates how well these test vectors would detect a faulty port of the 2015
-operations. The traces take the place of the test suite in ``hammer2_proofs.original.operations.mutation``. A generated
-trace has an id such as ``PROGRAM on WORLD, [0, 1]``, from which ``case_of`` recovers its run.
+operations. A generated trace has an id such as ``PROGRAM on WORLD, [0, 1]``, from which ``case_of`` recovers its run.
 """
 
-from collections.abc import Sequence
-from functools import cache, partial
+import ast
+from collections.abc import Mapping, Sequence
+from functools import cache
 
 from hammer2_oracle.conform.operation.generation import every_case
-from hammer2_oracle.operations.record import OPERATIONS, Trace
-from hammer2_oracle.vectors.branches import Replayed
-from hammer2_oracle.vectors.strength import TimeLimitExceeded, score
-from hammer2_proofs.engines.mutation.mutants import Mutant, load
-from hammer2_proofs.engines.mutation.score import MutationScore, Outcome
-from hammer2_proofs.original.operations.mutation import (
-    CASE_SECONDS,
-    belongs_to,
-    code_of,
-    coverage_of,
-    mutants,
-    outermost,
-    run_all,
-)
-from hammer2_proofs.original.operations.probes import modules, replace
+from hammer2_oracle.operations.record import Trace
+from hammer2_oracle.operations.replay import check_trace
+from hammer2_oracle.vectors.branches import live_code, traces_by_way
+from hammer2_proofs.engines.mutation.driver import limit_memory, measure
+from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate, unchanged
+from hammer2_proofs.engines.mutation.score import Judgement, MutationScore, Outcome
+from hammer2_proofs.original.operations.probes import Way, modules, replace, text_of
 from hammer2_proofs.original.operations.search import Case
+from hammer2_proofs.original.operations.specialised import functions_of
 from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_spec.original.semantics import Semantics
 
+CASE_SECONDS = 5
+"""The CPU limit for the search of the invariant that a killed mutant violates."""
 
-class Judged(Replayed):
-    """Valid and invalid traces in the role of a test suite for the operations."""
 
-    def __init__(self, right: Sequence[Trace], wrong: Sequence[Trace], semantics: Semantics) -> None:
-        super().__init__([*right, *wrong], semantics)
-        self.right = len(right)
+def mutants() -> list[Mutant]:
+    """Return every mutant of the operations, in source order."""
+    return [mutant for module in modules().values() for mutant in mutate(module)]
 
-    def wrong_in(self, case: int) -> str | None:
-        """Return None if a valid trace agrees or an invalid one diverges."""
-        return None if (super().wrong_in(case) is None) == (case < self.right) else ""
+
+def place_of(mutant: Mutant) -> tuple[str, str]:
+    """Return the short name of a mutant's module, and the top-level function or method that contains the change."""
+    owner, _, inner = mutant.function.partition(".")
+    return mutant.module.rpartition(".")[2], f"{owner}.{inner.partition('.')[0]}" if owner[:1].isupper() else owner
+
+
+def reaching(mutant: Mutant, coverage: Mapping[Way, Sequence[int]]) -> list[int]:
+    """Return the numbers of the traces that reach the mutated line or, if there are none, its function."""
+    module, name = place_of(mutant)
+    function = functions_of(ast.parse(text_of(modules()[module])))[name]
+
+    def between(first: int, last: int) -> list[int]:
+        ways = [way for way in coverage if way[0].module == module and first <= way[0].line <= last]
+        return sorted({number for way in ways for number in coverage[way]})
+
+    return between(mutant.line, mutant.line) or between(function.lineno, function.end_lineno or 0)
 
 
 @cache
@@ -53,24 +60,27 @@ def case_of(trace: Trace) -> tuple[Case, list[int]] | None:
     return None if case is None else (case, [int(pick) for pick in picks.rstrip("]").split(", ") if pick])
 
 
-def broken(mutant: Mutant, trace: Trace, semantics: Semantics) -> str | None:
-    """Return the invariant that a mutant violates in a trace's program and the unmutated code does not."""
+def _apply(mutant: Mutant) -> None:
+    module, function = place_of(mutant)
+    replace(modules()[module], vars(load(mutant)), function)
+
+
+def broken(mutant: Mutant, trace: Trace, semantics: Semantics) -> tuple[str, ...]:
+    """Return the invariant, if any, that a mutant violates in a trace's program and the unchanged code does not."""
     if (known := case_of(trace)) is None:
-        return None
+        return ()
     case, picks = known
 
-    def work(*, mutated: bool) -> str | None:
-        if mutated:
-            module = modules()[mutant.module.rpartition(".")[2]]
-            replace(module, vars(load(mutant)), outermost(mutant.function))
+    def violated(version: Mutant) -> str | None:
+        _apply(version)
         violation = case.run(semantics, picks)[2]
         return None if violation is None else violation.rule
 
     try:
-        rule = in_subprocess(partial(work, mutated=True), CASE_SECONDS)
+        rule = in_subprocess(lambda: violated(mutant), CASE_SECONDS)
     except Died:  # a crash violates no named invariant
-        return None
-    return rule if rule != work(mutated=False) else None
+        return ()
+    return (rule,) if rule and rule != violated(unchanged(mutant)) else ()
 
 
 def strength(
@@ -78,23 +88,26 @@ def strength(
 ) -> MutationScore:
     """Replay the traces on every n-th mutant that changes the operations under these semantics.
 
-    A mutant is killed if a valid trace diverges or an invalid one agrees. If that trace comes from a program, the
-    program is run to find the violated invariant.
+    A mutant is killed if it raises, if a valid trace diverges, or if an invalid one agrees.
     """
-    judge = Judged(right, wrong, semantics)
-    code = code_of(semantics, list(OPERATIONS))
-    chosen = [mutant for mutant in mutants()[::every] if belongs_to(mutant, code)]
-    results = {result.mutant: result for result in run_all(judge, coverage_of(judge), chosen, processes)}
+    traces = [*right, *wrong]
+    coverage = traces_by_way(right, wrong, semantics)
+    _cases()  # once, and not in each mutant's process
 
-    def check(mutant: Mutant) -> list[str] | None:
-        result = results[mutant]
-        if result.outcome is Outcome.TIMED_OUT:
-            raise TimeLimitExceeded
-        if result.outcome is Outcome.CRASHED:
-            raise ChildProcessError
-        if result.outcome is Outcome.SURVIVED:
-            return None
-        rule = None if result.case is None else broken(mutant, judge.traces[result.case], semantics)
-        return [rule] if rule else []
+    def judge(mutant: Mutant) -> Judgement:
+        limit_memory()
+        _apply(mutant)
+        for number in reaching(mutant, coverage):
+            try:
+                if (check_trace(traces[number], semantics) is None) == (number < len(right)):
+                    continue
+            except MemoryError:
+                raise
+            except Exception:  # noqa: BLE001, S110 - a mutant may raise anything, which kills it
+                pass
+            return Judgement(Outcome.KILLED, broken(mutant, traces[number], semantics))
+        return Judgement(Outcome.SURVIVED)
 
-    return score(chosen, check)
+    code = live_code(semantics)
+    chosen = [mutant for mutant in mutants()[::every] if code.is_changed_by(*place_of(mutant), mutant.text)]
+    return measure(chosen, judge, processes)

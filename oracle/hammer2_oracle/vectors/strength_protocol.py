@@ -5,33 +5,52 @@ the protocol's rules. Both kinds of traces are needed: a guard that is too stric
 too weak shows only by accepting an illegal one.
 """
 
+import ast
+import inspect
 from collections.abc import Mapping, Sequence
-from functools import cache
 from itertools import islice
 from types import FunctionType
 from typing import Final
 
-from hammer2_oracle.protocol.following import WIDE_NUMBERS, Index, Rules, follow, steps
+from hammer2_oracle.protocol.branches import Branches
+from hammer2_oracle.protocol.following import MODULES, WIDE_NUMBERS, Index, Rules, follow, steps
 from hammer2_oracle.protocol.record import ProtocolTrace
-from hammer2_oracle.vectors.strength import TimeLimitExceeded, limited, score
-from hammer2_proofs.engines.mutation.mutants import Mutant, load
-from hammer2_proofs.engines.mutation.score import MutationScore
-from hammer2_proofs.replication.protocol.equivalents import MODULES
-from hammer2_proofs.replication.protocol.mutation import mutants_of
+from hammer2_proofs.engines.mutation.driver import measure
+from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
+from hammer2_proofs.engines.mutation.score import Judgement, MutationScore, Outcome
+from hammer2_proofs.replication.protocol.folding import shape
 from hammer2_proofs.support.rebinding import Name
 from hammer2_spec.replication.protocol.state import State
 from hammer2_spec.transition_system import name_in_words
 
-CPU_SECONDS: Final = 10.0
-"""The time limit for one mutant. A mutant that exceeds it is not killed."""
+NO_RULES: Final = (
+    *("fault_possible", "few_epochs", "epochs_in_use", "after_fault"),
+    *("no_quorum_is_connected", "_with_outage_noted"),
+)
+"""Functions that only count toward a bound, or record history for a witness."""
 LOOKED_AT: Final = 3
 """The number of killing traces for which the violated invariants are determined."""
 
 
-@cache
-def mutants() -> list[Mutant]:
-    """Return all mutants of the protocol with every mechanism enabled."""
-    return [result.mutant for module in MODULES for result in mutants_of(module)]
+def mutants(traces: Sequence[ProtocolTrace]) -> list[Mutant]:
+    """Return the mutants of the actions of these traces' clusters that differ with every mechanism enabled."""
+    used = [
+        function
+        for function in Branches(trace.cluster for trace in traces).functions()
+        if function.__name__ not in NO_RULES
+    ]
+    seen = {shape(inspect.getsource(function)) for function in used}
+    found = []
+    for module in MODULES:
+        for mutant in mutate(module):
+            if getattr(module, mutant.function, None) not in used:
+                continue
+            definitions = {getattr(node, "name", ""): node for node in ast.parse(mutant.text).body}
+            form = shape(ast.unparse(definitions[mutant.function]))
+            if form not in seen:
+                seen.add(form)
+                found.append(mutant)
+    return found
 
 
 class _Mutated:
@@ -68,19 +87,19 @@ class _Mutated:
 
 
 def strength(
-    legal: Sequence[ProtocolTrace], illegal: Sequence[ProtocolTrace], chosen: Sequence[Mutant]
+    legal: Sequence[ProtocolTrace], illegal: Sequence[ProtocolTrace], chosen: Sequence[Mutant], processes: int = 1
 ) -> MutationScore:
     """Check the traces with each mutant. It is killed if it rejects a legal trace or accepts an illegal one."""
 
-    def check(mutant: Mutant) -> set[str] | None:
+    def judge(mutant: Mutant) -> Judgement:
         mutated = _Mutated(mutant)
         try:
-            with limited(CPU_SECONDS):
-                wrong = mutated.judged_wrong(legal, illegal)
-                return {name for trace in wrong for name in mutated.broken(trace)} if wrong else None
-        except (TimeLimitExceeded, MemoryError):
+            wrong = mutated.judged_wrong(legal, illegal)
+            violated = {name for trace in wrong for name in mutated.broken(trace)}
+        except MemoryError:
             raise
         except Exception:  # noqa: BLE001 - a mutant that raises is killed
-            return set()
+            return Judgement(Outcome.KILLED)
+        return Judgement(Outcome.KILLED if wrong else Outcome.SURVIVED, tuple(violated))
 
-    return score(chosen, check)
+    return measure(chosen, judge, processes)

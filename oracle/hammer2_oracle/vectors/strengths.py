@@ -23,7 +23,15 @@ def strengths(parts: Sequence[Part], semantics: Semantics, every: int, processes
         [protocol_record.decode(line) for line in lines["protocol trace", accept]] for accept in (True, False)
     )
     return {
-        "decisions": strength(vectors, semantics, every),
-        "operations": strength_operations.strength(right, wrong, semantics, every, processes),
-        "protocol": strength_protocol.strength(legal, illegal, strength_protocol.mutants()[::every]),
+        "decisions": _complete(strength(vectors, semantics, every, processes)),
+        "operations": _complete(strength_operations.strength(right, wrong, semantics, every, processes)),
+        "protocol": _complete(
+            strength_protocol.strength(legal, illegal, strength_protocol.mutants(legal)[::every], processes)
+        ),
     }
+
+
+def _complete(score: MutationScore) -> MutationScore:
+    if score.mutants < score.planned:
+        raise KeyboardInterrupt  # a partial score would be misleading
+    return score

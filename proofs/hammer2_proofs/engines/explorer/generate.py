@@ -9,15 +9,14 @@ kernels, ``m`` is the setup, ``s`` the unpacked state and ``me`` its number. ``w
 record, such as a node. Sorting the keys of interchangeable records (``alike``) makes symmetric states equal.
 """
 
-import ast
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator
 from itertools import groupby, pairwise
 from math import prod
 from typing import TYPE_CHECKING, Any
 
 from hammer2_proofs.engines.explorer.layout import WORD_BITS, Key, Layout, alike_keys
-from hammer2_proofs.engines.explorer.translate import CHOICE, Translator
+from hammer2_proofs.engines.explorer.translate import Translator
 from hammer2_spec.transition_system import Action, Model
 
 if TYPE_CHECKING:
@@ -253,27 +252,10 @@ def route(rows: words, sources: links, many: int, workers: int, owners: ints, ou
         parents[at] = sources[j]'''
 
 
-CHOOSE = f'''@entry
-def choose(number: int):
-    """Select the running variant; 0 is the original."""
-    global {CHOICE}
-    {CHOICE} = number'''
-
-
 class Kernels:
-    """The generated kernels of one model.
+    """The generated kernels of one model."""
 
-    Args:
-        model: the model.
-        variants: mutants of the functions that actions call, by number. The machine's ``choose`` selects the one that
-            runs. Invariants are never mutated.
-    """
-
-    def __init__(
-        self,
-        model: Model[Any, Any],
-        variants: Mapping[Callable[..., object], Mapping[int, ast.FunctionDef]] | None = None,
-    ) -> None:
+    def __init__(self, model: Model[Any, Any]) -> None:
         self.layout = Layout(model)
         self.alike = alike_keys(model, self.layout)
         self.instances = sum(prod(model.sizes[domain] for domain in action.over) for action in model.actions)
@@ -283,7 +265,7 @@ class Kernels:
         self._unoptimised: Machine | None = None
         self._loading = threading.Lock()
         self._failures: list[Exception] = []
-        self._steps = Translator(model, self.layout, "f_", variants, self._failures)
+        self._steps = Translator(model, self.layout, "f_", self._failures)
         self._predicates = Translator(model, self.layout, "s_", failures=self._failures)
         words = self.layout.words
         own = [
@@ -298,25 +280,19 @@ class Kernels:
             self._expand(),
             self._edges(),
         ]
-        choice = [f"{CHOICE} = 0", CHOOSE] if variants else []
-        self.text = "\n\n\n".join([*choice, *self._steps.texts, *self._predicates.texts, *own])
-
-    @property
-    def functions(self) -> Sequence[Callable[..., object]]:
-        """The functions that the actions call."""
-        return self._steps.functions
+        self.text = "\n\n\n".join([*self._steps.texts, *self._predicates.texts, *own])
 
     def raise_failure(self, number: int) -> None:
         """Raise the error of the false assertion that a log has at LOG_FAILED, if there is one."""
         if number >= 0:
             raise self._failures[number]
 
-    def load(self, *, keep: bool = True) -> "Machine":
-        """Return the optimised machine code. Without ``keep``, the disk cache is not used."""
+    def load(self) -> "Machine":
+        """Return the optimised machine code."""
         from hammer2_proofs.engines.explorer.machine import Machine  # noqa: PLC0415 - llvmlite is optional
 
         with self._loading:
-            self._machine = self._machine or Machine(self.text, keep=keep)
+            self._machine = self._machine or Machine(self.text)
         return self._machine
 
     def begin(self) -> "Machine":

@@ -11,9 +11,8 @@ the records of a state or an enumerate of them, continue, break, return; any, al
 """
 
 import ast
-import copy
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import Any, get_type_hints
 
 from hammer2_proofs.engines.explorer.dialect.signatures import attribute_uses
@@ -24,34 +23,6 @@ from hammer2_proofs.engines.explorer.layout import Layout
 from hammer2_proofs.engines.smt.source import is_record, read_source
 from hammer2_spec.transition_system import Model
 
-CHOICE = "CHOICE"
-"""The global variable that selects the running variant of a function."""
-
-
-def with_variants(tree: ast.FunctionDef, variants: Mapping[int, ast.FunctionDef]) -> ast.FunctionDef:
-    """Return a function that runs the variant whose number is in CHOICE."""
-    choices: list[ast.stmt] = []
-    for number, variant in variants.items():
-        chosen = ast.Compare(ast.Name(CHOICE, ast.Load()), [ast.Eq()], [ast.Constant(number)])
-        # A variant that falls off its end returns None, as in Python, instead of running the next one.
-        end = [] if ends(variant.body) else [ast.Return(ast.Constant(None))]
-        choices.append(ast.If(chosen, [*variant.body, *end], []))
-    if not choices:
-        return tree
-    whole = copy.copy(tree)
-    whole.body = [*choices, *tree.body]
-    return ast.fix_missing_locations(whole)
-
-
-def ends(body: list[ast.stmt]) -> bool:
-    """Return whether statements always end in a return."""
-    match body[-1:]:
-        case [ast.Return()]:
-            return True
-        case [ast.If(body=then, orelse=[_, *_] as orelse)]:
-            return ends(then) and ends(orelse)
-    return False
-
 
 class Translator(Statements):
     """Translates the functions of one model on demand, each once.
@@ -60,7 +31,6 @@ class Translator(Statements):
         model: the model.
         layout: the layout of its states.
         prefix: the prefix of generated names.
-        variants: alternative definitions of functions by number, selected at run time by CHOICE.
         failures: the list that collects the error for each assertion.
     """
 
@@ -69,11 +39,9 @@ class Translator(Statements):
         model: Model[Any, Any],
         layout: Layout,
         prefix: str = "f_",
-        variants: Mapping[Callable[..., object], Mapping[int, ast.FunctionDef]] | None = None,
         failures: list[Exception] | None = None,
     ) -> None:
-        super().__init__(model, layout, prefix, frozenset({CHOICE} if variants else ()))
-        self.variants = variants or {}
+        super().__init__(model, layout, prefix)
         self.failures = [] if failures is None else failures
         self.texts: list[str] = []
         """The translated functions, callees first."""
@@ -83,17 +51,12 @@ class Translator(Statements):
             if not is_record(kind):
                 raise NotInDialect(f"{kind.__name__} is not a plain NamedTuple")
 
-    @property
-    def functions(self) -> list[Callable[..., object]]:
-        """The functions translated so far."""
-        return list(self._done)
-
     def function(self, function: Callable[..., object]) -> Translated:
         """Translate a function, after the functions that it calls."""
         if function in self._done:
             return self._done[function]
         source = read_source(function)
-        return self.parsed(function, with_variants(source.tree, self.variants.get(function, {})), source.file, 1)
+        return self.parsed(function, source.tree, source.file, 1)
 
     def entry(self, function: Callable[..., object], result: str, *more: type) -> str:
         """Translate a function that the search calls with the setup, a state and more arguments. Return its name."""

@@ -1,6 +1,6 @@
 """Generating and loading mutants of a module.
 
-    for mutant in mutate(resolve).mutants:
+    for mutant in mutate(resolve):
         wrong = load(mutant)  # a separate module; the original is unchanged
         wrong.resolve(...)
 
@@ -10,12 +10,12 @@ the lifter see the code that runs.
 
 import ast
 import linecache
+import sys
 from collections import Counter
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import CodeType, ModuleType
-from typing import NamedTuple
 
 from hammer2_proofs.engines.mutation.operators import Change, changes, scope_of
 
@@ -38,26 +38,12 @@ class Mutant:
     """The whole file."""
 
 
-class Mutation(NamedTuple):
-    """The mutants of one module, and the counts of discarded changes."""
-
-    mutants: tuple[Mutant, ...]
-    """In source order."""
-    same_text: int
-    """Changes that duplicated an earlier text."""
-    same_code: int
-    """Changes that gave the byte code of the original or of an earlier mutant."""
-    not_compiled: int
-    """Changes that caused a syntax error."""
-
-
-def mutate(module: ModuleType) -> Mutation:
+def mutate(module: ModuleType) -> list[Mutant]:
     """Generate all distinct mutants of a module's functions and methods, in source order."""
     file = Path(str(module.__file__))
     text = file.read_text(encoding="utf-8")
     tree = ast.parse(text)
     texts = {text}
-    dropped: Counter[str] = Counter()
     ordinals: Counter[str] = Counter()
     mutants: list[Mutant] = []
     for statement in tree.body:
@@ -69,16 +55,13 @@ def mutate(module: ModuleType) -> Mutation:
                 ordinals[stem] += 1
                 changed = edited(text, change)
                 if changed in texts:
-                    dropped["text"] += 1
                     continue
                 texts.add(changed)
                 try:
                     code = _code(changed, *around)
                 except SyntaxError:
-                    dropped["syntax"] += 1
                     continue
                 if code in codes:
-                    dropped["code"] += 1
                     continue
                 codes.add(code)
                 name = f"{stem}:{ordinals[stem]}"
@@ -86,7 +69,17 @@ def mutate(module: ModuleType) -> Mutation:
                 mutants.append(
                     Mutant(name, function, change.line, change.operator, description, module.__name__, changed)
                 )
-    return Mutation(tuple(mutants), dropped["text"], dropped["code"], dropped["syntax"])
+    return mutants
+
+
+def file_of(module: str) -> Path:
+    """Return the file of a module that has been imported."""
+    return Path(str(sys.modules[module].__file__))
+
+
+def unchanged(mutant: Mutant) -> Mutant:
+    """Return a mutant with its change taken back."""
+    return replace(mutant, text=file_of(mutant.module).read_text(encoding="utf-8"))
 
 
 def load(mutant: Mutant) -> ModuleType:

@@ -18,7 +18,7 @@ MODULES: Final = (
     "accessors", "life_cycle", "locking", "membership", "modifying", "data", "matching", "lookups", "topology",
     "snapshot", "writes", "searches", "ascent", "runner", "elements", "marks",
 )  # fmt: skip
-"""The modules of the operations. The decision has its own mutation testing (`prove --mutation`)."""
+"""The modules of the operations, without the decision."""
 STATEMENT_KIND: Final = "statement"
 STATEMENT, BRANCH = "_statement_", "_branch_"
 

@@ -10,8 +10,8 @@ remove the code that this leaves unused. ``Code`` infers ``Facts`` from the resu
 until the facts no longer change. Keeping dead code only adds mutants that no test can kill. Removing live code would
 hide mutants from the score.
 
-A *step* is a nested function that a runner calls for each member. *Quiet* means free of side effects, and ``straight``
-selects the sequential runner.
+A *step* is a nested function that a runner calls for each member. *Quiet* means free of side effects. The runner is
+the sequential one.
 """
 
 import ast
@@ -206,9 +206,8 @@ def one_answer(function: AnyFunction) -> ast.Constant | None:
 class _Specialiser(ast.NodeTransformer):
     """Substitutes the switches, and the local variables that are bound once to a constant."""
 
-    def __init__(self, semantics: Semantics, straight: bool, facts: Facts) -> None:
+    def __init__(self, semantics: Semantics, facts: Facts) -> None:
         self._semantics = semantics
-        self._is_sequential = straight
         self._facts = facts
         self._known: dict[str, ast.Constant] = {}
         self._not_none: set[str] = set()
@@ -219,9 +218,9 @@ class _Specialiser(ast.NodeTransformer):
         match node:
             case ast.Attribute(value=ast.Attribute(attr="semantics") | ast.Name(id="semantics"), attr=name):
                 return ast.copy_location(ast.Constant(getattr(self._semantics, name)), node)
-            case ast.Attribute(attr="owes") if self._is_sequential:
+            case ast.Attribute(attr="owes"):
                 return ast.copy_location(ast.Constant(0), node)
-            case ast.Attribute(attr="lost_focus" | "backlog" | "resumes_at", ctx=ast.Load()) if self._is_sequential:
+            case ast.Attribute(attr="lost_focus" | "backlog" | "resumes_at", ctx=ast.Load()):
                 return ast.copy_location(ast.Constant(None), node)
         return self._number(node) or self.generic_visit(node)
 
@@ -239,8 +238,6 @@ class _Specialiser(ast.NodeTransformer):
         return node
 
     def visit_Call(self, node: ast.Call) -> ast.AST:
-        if not self._is_sequential:
-            return self.generic_visit(node)
         if isinstance(node.func, ast.Attribute) and node.func.attr == "late":
             return ast.copy_location(ast.Tuple([], ast.Load()), node)
         if isinstance(node.func, ast.Attribute) and node.func.attr in ("ask", "tell"):
@@ -329,7 +326,7 @@ class _Specialiser(ast.NodeTransformer):
             case (
                 ast.Await(value=ast.Call(func=ast.Attribute(value=ast.Name(id="on"), attr=name)))
                 | ast.Call(func=ast.Attribute(value=ast.Name(id="on"), attr=name))
-            ) if self._is_sequential and name in WAITS:
+            ) if name in WAITS:
                 return None
         return self.generic_visit(node)
 
@@ -633,11 +630,8 @@ def _always_given(function: AnyFunction, calls: Sequence[ast.Call]) -> Iterator[
 class Code:
     """The live code of the operations under one semantics."""
 
-    def __init__(
-        self, texts: Mapping[str, str], semantics: Semantics, roots: Sequence[str], *, straight: bool = True
-    ) -> None:
+    def __init__(self, texts: Mapping[str, str], semantics: Semantics, roots: Sequence[str]) -> None:
         self.semantics = semantics
-        self._is_sequential = straight
         self._roots = frozenset(roots)
         self._facts = Facts()
         while True:  # facts about a function yield more about its callers
@@ -654,7 +648,7 @@ class Code:
         """The functions reachable from the roots, by module and qualified name."""
 
     def _specialise(self, function: AnyFunction) -> AnyFunction:
-        new: AnyFunction = _Specialiser(self.semantics, self._is_sequential, self._facts).visit(function)
+        new: AnyFunction = _Specialiser(self.semantics, self._facts).visit(function)
         while True:
             before = ast.dump(new)
             new = _EmptyListFolder(new).visit(_DeadCodeRemover(new, self._facts).visit(new))

@@ -10,9 +10,8 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from hammer2_spec.replication.protocol.state import ALTERNATIVES, MECHANISMS
-from hammer2_spec.replication.protocol.tree import MECHANISMS as TREE_MECHANISMS
 
-BOUNDS: Final = ("writes", "elections", "faults", "losses", "fault_epochs", "most_tids")
+BOUNDS: Final = ("writes", "elections", "faults", "losses", "fault_epochs")
 LIMITS: Final = ("EPOCHS", "SEQUENCES", "UNLIMITED")
 WITHIN_BOUNDS: Final = ("fault_possible", "few_epochs")
 
@@ -124,7 +123,7 @@ def _is_bound(node: ast.AST) -> bool:
     return False
 
 
-EVERYTHING: Final = dict.fromkeys((*MECHANISMS, *TREE_MECHANISMS), True) | dict.fromkeys(ALTERNATIVES, False)
+EVERYTHING: Final = dict.fromkeys(MECHANISMS, True) | dict.fromkeys(ALTERNATIVES, False)
 
 
 def folded(text: str, record: str = "m", switches: Mapping[str, bool] = EVERYTHING) -> ast.FunctionDef:

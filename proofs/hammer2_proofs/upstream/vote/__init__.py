@@ -1,1 +1,1 @@
-"""Verification of check and collect: proofs, exploration, random testing and mutation testing."""
+"""Verification of check and collect: proofs, exploration and random testing."""

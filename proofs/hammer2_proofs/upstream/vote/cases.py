@@ -1,4 +1,4 @@
-"""Test cases for ports, vectors and mutation testing: the findings, all small clusters, and seeded random ones.
+"""Test cases for ports and vectors: the findings, all small clusters, and seeded random ones.
 
 A case is a ``Call`` of ``cluster_check``, or a ``Run``: a sequence of events in which nodes feed entries and the caller
 collects. ``decision`` selects the kind, as "check" or "collect". Independent random nodes would almost never form a

@@ -1,62 +1,70 @@
-"""A time budget ends a mutation run, and a mutant that times out or crashes is not killed."""
+"""The driver counts only a failed check as a kill, and keeps its results when a run ends early."""
 
-import itertools
+import os
 import signal
 from dataclasses import replace
 
+import click
 import pytest
 
-import mutant_tests
-from hammer2_cluster.upstream import cluster_check
-from hammer2_proofs.engines.mutation import runner
-from hammer2_proofs.engines.mutation.runner import Draw
-from hammer2_proofs.engines.mutation.score import MutantResult, Outcome, measure
+from hammer2_proofs.engines.mutation import driver, runner
+from hammer2_proofs.engines.mutation.mutants import Mutant
+from hammer2_proofs.engines.mutation.score import Judgement, MutationScore, Outcome
 from hammer2_proofs.support.workers import in_workers
-from hammer2_proofs.upstream.vote import mutation as vote
 
-UNCHANGED = mutant_tests.unchanged(cluster_check.__name__)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("run", [list, lambda draw: list(in_workers(int, draw, 2))])
-def test_a_budget_tries_a_prefix_of_the_seeded_order(run, monkeypatch):
-    monkeypatch.setattr(runner, "cpu_seconds", itertools.count().__next__)
-    short, long = Draw(range(50), None, 7, 3), Draw(range(50), None, 7, 10)
-    tried = run(short)
-    assert tried == run(long)[:3] != [0, 1, 2]
-    assert (short.count, short.summary(3)) == (3, "3 of 50 tried (a budget of 3 CPU-seconds, seed 7)")
+MUTANT = Mutant("f:1:test:1", "f", 1, "test", "a mutant", runner.__name__, "changed")
 
 
-def test_timeouts_and_crashes_have_their_own_counts():
-    outcomes = [Outcome.TIMED_OUT, Outcome.TIMED_OUT, Outcome.CRASHED]
-    score = measure("it", [MutantResult(UNCHANGED, outcome) for outcome in outcomes], 3)
-    assert score.summary == "0 of 3 mutants of it killed, 0 survive, 2 timed out, 1 crashed"
-    assert (score.status(3), score.status(4)) == (1, 3)
-
-
-@pytest.mark.slow
-def test_a_looping_mutant_of_the_vote_times_out(monkeypatch):
-    monkeypatch.setattr(vote, "CPU_SECONDS", 0.1)
-    monkeypatch.setattr(vote, "_expected", lambda *_: [(None, ())])
-    looping = replace(UNCHANGED, text="def check(*_):\n    while True:\n        pass\n")
-    assert vote.result_of(looping).outcome is Outcome.TIMED_OUT
+def loop():
+    while True:
+        pass
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("body", "outcome"),
+    ("check", "outcome"),
     [
-        ("pass", Outcome.SURVIVED),
-        ("assert False", Outcome.KILLED),
-        ("time.sleep(100)", Outcome.TIMED_OUT),
-        ("os.kill(os.getpid(), 9)", Outcome.CRASHED),
+        (lambda: Judgement(Outcome.KILLED), Outcome.KILLED),
+        (loop, Outcome.TIMED_OUT),
+        (lambda: os._exit(1), Outcome.CRASHED),
+        pytest.param(lambda: 1 / 0, Outcome.CRASHED, id="raises"),
     ],
 )
-def test_only_a_failed_test_kills_a_mutant_of_the_store(body, outcome, tmp_path, monkeypatch):
-    (tmp_path / "test_it.py").write_text(f"import os, time\ndef test_it():\n    {body}\n")
-    monkeypatch.setattr(mutant_tests, "ROOT", tmp_path)
-    monkeypatch.setattr(mutant_tests, "TEST_SECONDS", 0.2 if outcome is Outcome.TIMED_OUT else 100)
-    assert mutant_tests.judge(UNCHANGED, ["test_it.py"]).outcome is outcome
+def test_a_check_without_a_verdict_kills_nothing(check, outcome, monkeypatch):
+    monkeypatch.setattr(driver, "CPU_SECONDS", 0.2)
+    score = driver.measure([MUTANT], lambda mutant: check() if mutant == MUTANT else Judgement(Outcome.SURVIVED))
+    assert score.results == [(MUTANT, Judgement(outcome))]
+
+
+@pytest.mark.parametrize("outcome", [Outcome.KILLED, Outcome.UNDECIDED])
+def test_each_check_must_pass_on_the_unchanged_module(outcome):
+    def judge(mutant):
+        return Judgement(outcome if mutant.name == "other" else Outcome.SURVIVED)
+
+    with pytest.raises(click.UsageError, match="unchanged"):
+        driver.measure([replace(MUTANT, name="other"), MUTANT], judge, check_of=lambda mutant: mutant.name)
+
+
+def test_ctrl_c_keeps_the_results_so_far_and_is_undecided():
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    score = driver.measure([MUTANT] * 3, lambda _: Judgement(Outcome.SURVIVED), report=interrupt)
+    assert (score.mutants, score.status(0)) == (1, 3)
+
+
+@pytest.mark.parametrize(("least", "status"), [(25, 0), (26, 3), (75, 3), (76, 1)])
+def test_a_run_is_undecided_if_its_open_mutants_could_reach_the_minimum(least, status):
+    outcomes = [Outcome.KILLED, Outcome.SURVIVED, Outcome.TIMED_OUT, Outcome.UNDECIDED]
+    assert MutationScore(4, [(MUTANT, Judgement(outcome)) for outcome in outcomes]).status(least) == status
+
+
+def test_a_sample_depends_only_on_its_seed():
+    assert (
+        driver.draw_sample(range(99), 5, 1)
+        == driver.draw_sample(range(99), 5, 1)
+        != driver.draw_sample(range(99), 5, 2)
+    )
 
 
 def killed_at_one(number):

@@ -3,19 +3,18 @@
 from dataclasses import replace
 
 import pytest
-import z3
 
 from hammer2_cluster.original import checked, resolve
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.engines.smt.values import Members
-from hammer2_proofs.original.decision import completeness, equivalence, matrix, mutant_proof, sizes
+from hammer2_proofs.original.decision import completeness, equivalence, matrix, sizes
 from hammer2_proofs.original.decision.counting import Counts
 from hammer2_proofs.original.decision.inputs import any_configuration
 from hammer2_proofs.original.decision.property_proofs import obligations
 from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Outcome
+from hammer2_spec.original.decision.configuration import Configuration, Outcome
 from hammer2_spec.original.decision.properties import PROPERTIES
 from hammer2_spec.original.decision.resolve import votes_at
 from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
@@ -70,14 +69,6 @@ def test_a_callee_is_replaced_only_for_the_arguments_of_its_own_proof():
         ),
     ):
         assert refuted(equivalence.obligations(counts=[1], wanted=lambda name: name.startswith("resolve,")))
-
-
-def test_an_uninterpreted_callee_gets_its_arguments_by_name():
-    [stub] = mutant_proof.Calls().standing_in(resolve, ["outranks"]).values()
-    one, other = z3.Ints("one other")
-    expected = stub(slot=ABSENT, tid=one, error=other)
-    assert stub(slot=ABSENT, error=other, tid=one).eq(expected)
-    assert not stub(slot=ABSENT, error=one, tid=other).eq(expected)
 
 
 def votes_of(slots, voters):

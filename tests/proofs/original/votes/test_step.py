@@ -7,16 +7,12 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.original import votes
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
-from hammer2_proofs.engines.mutation.mutants import mutate
-from hammer2_proofs.engines.mutation.score import Outcome
 from hammer2_proofs.engines.smt.obligations import Obligation
 from hammer2_proofs.original.votes import __main__ as step
 from hammer2_proofs.original.votes import comparison
 from hammer2_proofs.original.votes.comparison import ARGUMENTS, OUTLINE, first_failure
 from hammer2_proofs.original.votes.drawing import situations
-from hammer2_proofs.original.votes.mutation import result_of
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_spec.original.votes.situation import Call, End
@@ -140,13 +136,6 @@ def test_giving_up_is_undecided(monkeypatch):
     assert "undecided: lock: hard" in result.stdout
 
 
-@pytest.mark.slow
-def test_a_mutant_of_the_decisions_is_killed_and_removed_again():
-    mutant = next(each for each in mutate(votes).mutants if each.function == "write_error")
-    assert result_of(mutant).outcome is Outcome.KILLED
-    assert votes.write_error(1, 0, 1) == 0
-
-
 def fail(*_):
     raise TypeError("no such slot")
 
@@ -156,11 +145,3 @@ def test_an_exception_in_an_outline_is_reported_with_its_run(monkeypatch):
     failure = comparison.first_failure(comparison.RUNS, seed=1)
     assert failure.rule == comparison.OUTLINE
     assert "its outline raises TypeError('no such slot')" in failure.run
-
-
-@pytest.mark.slow
-def test_a_mutant_on_which_the_checker_crashes_is_not_killed(monkeypatch):
-    monkeypatch.setattr(comparison, "broken_rule", fail)
-    result = result_of(mutate(votes).mutants[0])
-    assert result.outcome is Outcome.CRASHED
-    assert "no such slot" in result.detail

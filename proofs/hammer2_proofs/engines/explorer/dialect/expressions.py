@@ -88,10 +88,6 @@ class Expressions(Signatures, ABC):
                     return scope.locals[name]
                 if name in scope.locals:
                     raise scope.refusal(node, "a variable that may be unassigned")
-                if name in self.global_numbers:
-                    if name in scope.constants:
-                        raise scope.refusal(node, f"a global cannot be called {name}")
-                    return Scalar(name, False)
                 return self._constant(scope, node, scope.constants.get(name))
             case ast.Attribute():
                 return self._attribute(scope, node)

@@ -61,15 +61,11 @@ class Signatures:
         model: the model.
         layout: the layout of its states.
         prefix: the prefix of generated names.
-        global_numbers: the names of global integers in the kernels.
     """
 
-    def __init__(
-        self, model: Model[Any, Any], layout: Layout, prefix: str, global_numbers: frozenset[str] = frozenset()
-    ) -> None:
+    def __init__(self, model: Model[Any, Any], layout: Layout, prefix: str) -> None:
         self.layout = layout
         self.prefix = prefix
-        self.global_numbers = global_numbers
         self.setup = model.setup
         self.state_class = layout.state_class
         self.setup_class = type(model.setup)

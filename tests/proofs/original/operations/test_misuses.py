@@ -10,6 +10,8 @@ from collections.abc import Callable, Coroutine
 from inspect import unwrap
 from typing import Any, NamedTuple
 
+import pytest
+
 from hammer2_cluster.core.outcomes import Fatal, deref
 from hammer2_cluster.original import accessors, data, life_cycle, locking, lookups, modifying, topology
 from hammer2_cluster.original.objects import Cluster, Pfs
@@ -223,3 +225,9 @@ MISUSES = [
     ),
 ]  # fmt: skip
 """One call for each condition that the original asserts, and for each pointer that it does not check."""
+
+
+@pytest.mark.parametrize("misused", MISUSES, ids=lambda misused: str(misused.sentence))
+def test_contract_violation_ends_as_in_the_original(misused: Misused) -> None:
+    assert misused.wrong_in() is None
+    assert misused._replace(outcome="something else").wrong_in() is not None

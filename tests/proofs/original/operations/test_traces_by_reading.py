@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.record import Trace
+from hammer2_oracle.operations.replay import check_trace
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, PfsType
 
 Row = tuple[str, str, dict[str, Any], str | int, Mapping[str, Any], Mapping[str, Any]]
@@ -85,3 +86,8 @@ def traces() -> list[Trace]:
         record = {"id": f"by reading: {what}", "kind": "single", "world": world, "steps": [step]}
         made.append(decode(json.dumps(record).encode()))
     return made
+
+
+def test_scripted_traces_of_unrecorded_calls_replay() -> None:
+    assert len(traces()) > 25
+    assert [trace.id for trace in traces() if check_trace(trace) is not None] == []

@@ -1,1 +1,0 @@
-"""The command that runs mutation testing, its table of targets, and the targets that need this package."""
