@@ -15,12 +15,16 @@ import click
 from hammer2_oracle.mutation import TIMEOUT_SECONDS, judge_by_command
 from hammer2_proofs.engines.mutation.driver import measure, print_judgement
 from hammer2_proofs.engines.mutation.injection import Bug, edited_text, read_bugs
-from hammer2_proofs.engines.mutation.mutants import Mutant
+from hammer2_proofs.engines.mutation.mutants import Mutant, unchanged
 from hammer2_proofs.engines.mutation.score import Judgement, Outcome
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
-PYTEST: Final = (sys.executable, "-m", "pytest", "-x", "--timeout=0")
-"""pytest would report its own timeout as a failed test."""
+RUN_TESTS: Final = """
+import sys, pytest
+from hammer2_oracle.selfcheck.claims import ledger
+ledger.digest = str  # hashing the sources takes longer than most tests, and a mutant's results are not kept
+sys.exit(pytest.main(["-x", "--timeout=0", *sys.argv[1:]]))  # pytest would report its own timeout as a failed test
+"""
 
 
 def claim_of(name: str) -> str:
@@ -51,15 +55,15 @@ def main(claims: Sequence[str], file: Path) -> None:
     if unknown := sorted({*claims} - {*map(claim_of, bugs)}):
         raise click.UsageError(f"no mutant takes {', '.join(unknown)} away")
 
-    def test_of(mutant: Mutant) -> str:
-        return bugs[mutant.name].check
-
     def judge(mutant: Mutant) -> Judgement:
-        outcome = judge_by_command([*PYTEST, test_of(mutant)], scratch, TIMEOUT_SECONDS, mutant).outcome
-        return Judgement(outcome, (function_of(test_of(mutant)),) if outcome is Outcome.KILLED else ())
+        tests = [bugs[mutant.name].check]
+        if mutant == unchanged(mutant):
+            tests = sorted({bug.check for bug in bugs.values() if bug.edits[0].module == mutant.module})
+        outcome = judge_by_command([sys.executable, "-c", RUN_TESTS, *tests], scratch, TIMEOUT_SECONDS, mutant).outcome
+        return Judgement(outcome, tuple(map(function_of, tests)) if outcome is Outcome.KILLED else ())
 
     with TemporaryDirectory(ignore_cleanup_errors=True) as scratch:
-        score = measure([*map(mutant_of, bugs.values())], judge, report=print_judgement, check_of=test_of)
+        score = measure([*map(mutant_of, bugs.values())], judge, report=print_judgement)
     print(score.summary)
     if again := dict.fromkeys(claim_of(mutant.name) for mutant in (*score.survivors, *score.inconclusive)):
         print(f"Reproduce with: .venv/bin/python tools/mutate_claims.py {' '.join(again)}")

@@ -3,10 +3,9 @@
 import random
 import resource
 import signal
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from operator import attrgetter
 from typing import Final
 
 import click
@@ -41,7 +40,7 @@ def limit_memory() -> None:
 
 def print_judgement(mutant: Mutant, judgement: Judgement) -> None:
     """Print one line about a mutant."""
-    print_result(", ".join(judgement.checks), mutant.description, judgement.outcome.value)
+    print_result(" or ".join(judgement.checks), mutant.description, judgement.outcome.value)
 
 
 def measure(
@@ -49,19 +48,18 @@ def measure(
     judge: Judge,
     processes: int = 1,
     report: Callable[[Mutant, Judgement], object] = lambda *_: None,
-    check_of: Callable[[Mutant], Hashable] = attrgetter("module"),
 ) -> MutationScore:
     """Judge each mutant in a process of its own. After Ctrl-C, return the score so far.
 
-    A check that fails anyway would kill every mutant. So each one, as ``check_of`` tells them apart, must first pass on
-    the unchanged module, or click.UsageError is raised.
+    A check that fails anyway would kill every mutant. So it must first pass on each unchanged module, or
+    click.UsageError is raised.
     """
     judgements = partial(in_workers, partial(_judged, judge), processes=processes, if_died=_without_verdict)
-    controls = [unchanged(mutant) for mutant in {check_of(mutant): mutant for mutant in mutants}.values()]
+    controls = [unchanged(mutant) for mutant in {mutant.module: mutant for mutant in mutants}.values()]
     with progress_display("checking the unchanged code"):
         for control, judgement in zip(controls, judgements(controls), strict=True):
             if judgement.outcome is not Outcome.SURVIVED:
-                check = ", ".join(judgement.checks) or "the check"
+                check = " or ".join(judgement.checks) or "the check"
                 raise click.UsageError(f"{check} does not pass on the unchanged {control.module}; make it pass first")
     results = zip(mutants, judgements(mutants), strict=True)
     return MutationScore(len(mutants), run_mutants(results, len(mutants), lambda result: report(*result)))

@@ -2,7 +2,6 @@
 
 import os
 import signal
-from dataclasses import replace
 
 import click
 import pytest
@@ -37,12 +36,9 @@ def test_a_check_without_a_verdict_kills_nothing(check, outcome, monkeypatch):
 
 
 @pytest.mark.parametrize("outcome", [Outcome.KILLED, Outcome.UNDECIDED])
-def test_each_check_must_pass_on_the_unchanged_module(outcome):
-    def judge(mutant):
-        return Judgement(outcome if mutant.name == "other" else Outcome.SURVIVED)
-
+def test_the_check_must_pass_on_the_unchanged_module(outcome):
     with pytest.raises(click.UsageError, match="unchanged"):
-        driver.measure([replace(MUTANT, name="other"), MUTANT], judge, check_of=lambda mutant: mutant.name)
+        driver.measure([MUTANT], lambda _: Judgement(outcome))
 
 
 def test_ctrl_c_keeps_the_results_so_far_and_is_undecided():
