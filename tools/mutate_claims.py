@@ -11,20 +11,23 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 import click
+import pytest
 
 from hammer2_oracle.mutation import TIMEOUT_SECONDS, judge_by_command
+from hammer2_oracle.selfcheck.claims import ledger
 from hammer2_proofs.engines.mutation.driver import measure, print_judgement
 from hammer2_proofs.engines.mutation.injection import Bug, edited_text, read_bugs
 from hammer2_proofs.engines.mutation.mutants import Mutant, unchanged
 from hammer2_proofs.engines.mutation.score import Judgement, Outcome
 
 FILE: Final = Path(__file__).parents[1] / "data" / "claim_mutants.toml"
-RUN_TESTS: Final = """
-import sys, pytest
-from hammer2_oracle.selfcheck.claims import ledger
-ledger.digest = str  # hashing the sources takes longer than most tests, and a mutant's results are not kept
-sys.exit(pytest.main(["-x", "--timeout=0", *sys.argv[1:]]))  # pytest would report its own timeout as a failed test
-"""
+RUN_TESTS: Final = "from tools.mutate_claims import run_tests; run_tests()"
+
+
+def run_tests() -> None:
+    """Run the tests that the command line names, in a mutant's copy of the project."""
+    vars(ledger)["digest"] = str  # hashing the sources takes longer than most tests, and these results are not kept
+    sys.exit(pytest.main(["-x", "--timeout=0", *sys.argv[1:]]))  # pytest would report its own timeout as a failure
 
 
 def claim_of(name: str) -> str:
