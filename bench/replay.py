@@ -2,16 +2,22 @@
 
 import json
 import lzma
-from collections.abc import Iterator
+import time
+import timeit
+from collections.abc import Callable, Iterator
 
 from bench import ROOT, Figure
-from bench.decision import cpu_seconds
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.replay import check_trace
 
 GOLDEN = "data/golden/traces-public.jsonl.xz"
 EVERY = 4
 STEPS_PER_CPU_SECOND = 5000
+
+
+def cpu_seconds(function: Callable[[], object]) -> float:
+    """Return the minimum CPU time of three calls."""
+    return min(timeit.repeat(function, timer=time.process_time, repeat=3, number=1))
 
 
 def figures() -> Iterator[Figure]:

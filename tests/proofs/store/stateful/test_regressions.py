@@ -620,3 +620,13 @@ REGRESSIONS = {
 @pytest.mark.parametrize("name", REGRESSIONS)
 def test_a_program_that_has_failed_passes(name):
     assert REGRESSIONS[name].failure() is None
+
+
+def test_a_committed_change_succeeds_although_the_copying_after_it_loses_the_quorum():
+    system = System(masters=3, slaves=1, seed=25263, layout="network", disks="unequal", schedule=0, damage="tolerated")
+    system.change(kind="snapshot", name="bb", size=131072, client=0, source="file")
+    system.stall(client=0, after=18, seconds=4)
+    system.start(client=0, kind="delete_snapshot", name="bb", size=3000, wait=0.3, timeout=None, source="slow")
+    system.change(kind="delete_snapshot", name="bb", size=0, client=1, source="bytes")
+    system.idle(seconds=4)
+    system.finish()

@@ -8,7 +8,7 @@ from typing import Final
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.replication.engine import Engine
-from hammer2_cluster.replication.errors import TimedOutError
+from hammer2_cluster.replication.errors import ClusterError, TimedOutError
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.client.nodes import Mode
@@ -72,16 +72,16 @@ class AutoResync:
 
     def after_write(self, blocks: int) -> None:
         """Copy a little more than a write of so many blocks has added."""
-        self._catch_up(STEPS_PER_WRITE + STEPS_PER_BLOCK * blocks)
+        self._catch_up(STEPS_PER_WRITE + STEPS_PER_BLOCK * blocks, ClusterError)
 
-    def _catch_up(self, steps: int) -> None:
+    def _catch_up(self, steps: int, tolerated: type[ClusterError]) -> None:
         is_remote = self._connection.nodes.has_remote_nodes
         try:
             engine = self._connection.engine
             self._pacer.catch_up(engine, steps, steps * timing.COPY_STEP_SECONDS if is_remote else math.inf)
             if self._pacer.has_deferred_work and is_remote:
                 save_progress(engine, timing.COPY_SLICE_SECONDS)
-        except TimedOutError:  # the write is acknowledged; the next one resumes the copy from its checkpoint
+        except tolerated:  # the write is acknowledged; the next one resumes the copy from its checkpoint
             self._connection.diagnosis.take_notes()
             self._connection.nodes.unmount()
 
@@ -92,7 +92,7 @@ class AutoResync:
         connection = self._connection
         connection.begin(Mode.USUAL)  # closing ends it
         connection.open_session()  # another client may have ended the last one
-        self._catch_up(STEPS_AT_CLOSE)
+        self._catch_up(STEPS_AT_CLOSE, TimedOutError)
         connection.diagnosis.take_notes()
         if self._pacer.has_deferred_work:
             engine = connection.engine
