@@ -28,7 +28,7 @@ COMMANDS = {
     f"conform --decision check --slots 1 --examples 2 --junit j.xml --html c.html "
     f"-- {PYTHON} {PORTS}/vote_port.py repaired": 1,
     f"conform --slots 0 -- {PYTHON} {PORTS}/faulty_port.py wrong": 1,
-    "replay divergences": 1,
+    f"replay divergences -- {PYTHON} {PORTS}/faulty_port.py wrong": 1,
     "check vectors.jsonl": 0,
     **{f"check --semantics upstream {path.name}": 0 for path in ROOT.glob("data/golden/*.xz")},
     **{f"findings {arguments}": 0 for arguments in ("", "--json", "Q01", "S01", "F03", "P01")},

@@ -17,7 +17,7 @@ from hammer2_cluster.reference.peeking import content_of, element_keys
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import own
 from hammer2_cluster.storage.tree.inode_data import is_direct
-from hammer2_cluster.storage.tree.modification import setflush
+from hammer2_cluster.storage.tree.modification import set_update, setflush
 from hammer2_cluster.storage.tree.write_digest import NOTHING, SPOILED, Journal
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
@@ -53,9 +53,11 @@ class ContentJournal(Journal):
         self._first.clear()
 
     async def flush(self, chain: Chain) -> None:
-        """Flush a chain, which then no longer shows that it has changed."""
+        """Flush a chain, which is the root of a new snapshot, and note its content."""
         self._flushed.setdefault(deref(chain.hmp), []).append(self._digest_of(own(chain)))
         await self._below.flush(chain)
+        set_update(own(chain))  # the write has no tid yet, and a resync tells snapshots apart by that of their commit
+        setflush(own(chain))
 
     async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
         """See ``Journal``. A snapshot's directory is outside the live tree: see ``_fence``."""

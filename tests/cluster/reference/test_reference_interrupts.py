@@ -70,7 +70,7 @@ def run(number, links):
                 cluster.resync(0)
                 cluster.resync(3)
                 soft = cluster.lock(soft=3)
-                soft.modify(b"soft")
+                soft.modify(b"soft", base=soft.data)
                 soft.unlock()
                 possible.add(b"soft")
                 cluster.merge(3)

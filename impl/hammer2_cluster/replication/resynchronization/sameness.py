@@ -10,8 +10,7 @@ A tid belongs to one commit, which leaves one element at each key of each place.
   files ids. Without one, the data below a changed inode has no known place, unless that is the root.
 - A snapshot of the store is a version of the live tree, and has the same places. Any other snapshot may come from a
   subdirectory, and a write inside it leaves the tid of its root unchanged. Its elements have no known place.
-  The place of its root is its key, and the modify_tid of that root names the last commit that has changed any of it.
-  A new snapshot is flushed before its commit has a tid, so only the ids in its root tell it from another new one.
+  The place of its root is its key, and the modify_tid of that root names the last commit that has made or changed it.
 """
 
 from collections.abc import Hashable
@@ -19,15 +18,12 @@ from hashlib import blake2b
 from typing import Final
 
 from hammer2_cluster.original.modifying import TABLE
-from hammer2_cluster.original.snapshot import CLID, FSID
 from hammer2_cluster.storage.files.blocks import file_id, identity
 from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
 from hammer2_cluster.storage.tree.blockref import NO_CHECK, Entry
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import DIRECTORY, FileId, InodeData, is_direct
 from hammer2_spec.vocabulary import BrefType
-
-_IDS: Final = slice(CLID.start, FSID.stop)
 
 
 def place_of_data(content: Content, inode: Entry, block: bytes | None) -> FileId | None:
@@ -37,12 +33,9 @@ def place_of_data(content: Content, inode: Entry, block: bytes | None) -> FileId
     return file_id(inode.key, inode.mirror_tid, block)
 
 
-async def is_same_snapshot(replicas: Replicas, copies: Copies) -> bool:
-    """Return whether the nodes have the same tree below an element of the super-root, under ``Content.ANY_TREE``."""
-    marks = set()
-    for node, root in copies.items():
-        marks.add((root._replace(data_off=0, check=NO_CHECK), bytes((await replicas.read(node, root)).data[_IDS])))
-    return len(marks) == 1
+def is_same_snapshot(one: Entry, other: Entry) -> bool:
+    """Return whether two nodes have the same tree below an element of the super-root, under ``Content.ANY_TREE``."""
+    return one._replace(data_off=other.data_off, check=other.check) == other
 
 
 class Names:

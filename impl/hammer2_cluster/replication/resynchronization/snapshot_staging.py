@@ -75,7 +75,7 @@ async def _catalog_of(steps: NodeSteps, sources: Sources, live: Copies, roots: d
     for key in sorted(roots.keys() - {leading(live).key}):
         wanted = {node: root for node, root in roots[key].items() if node == sources.primary}
         present = {node: root for node, root in roots[key].items() if node == steps.target}
-        if wanted and present and await is_same_snapshot(sources.replicas(), wanted | present):
+        if wanted and present and is_same_snapshot(leading(wanted), leading(present)):
             wanted |= present
         else:
             catalog.obsolete[key] = present

@@ -67,6 +67,8 @@ async def _flush_one(chain: StoredChain, tid: int) -> None:
     try:
         if _is_empty_indirect(chain) and await _collapse(chain):
             return
+        if volume.content is Content.ANY_TREE and chain.stamp is None and _is_a_changed_snapshot(chain):
+            chain.bref.modify_tid = tid  # so that a resync need not look inside
         if chain.flags & ChainFlag.MODIFIED:
             await _write(chain, tid)
         if chain.flags & ChainFlag.UPDATE and chain.parent is not None:
@@ -106,8 +108,6 @@ async def _write(chain: StoredChain, tid: int) -> None:
     volume = chain.volume
     if chain.pmp is not None or len(chain.path()) > 1:  # the root of an unmounted PFS keeps its tid
         chain.bref.mirror_tid = tid if chain.stamp is None else chain.stamp
-    if volume.content is Content.ANY_TREE and chain.stamp is None and _is_a_snapshot(chain):
-        chain.bref.modify_tid = tid  # so that a resync need not look inside
     chain.stamp = None
     if chain.bref.type == BrefType.VOLUME:
         clear(chain, ChainFlag.MODIFIED)
@@ -128,7 +128,9 @@ async def _write(chain: StoredChain, tid: int) -> None:
     clear(chain, ChainFlag.MODIFIED)
 
 
-def _is_a_snapshot(chain: StoredChain) -> bool:
+def _is_a_changed_snapshot(chain: StoredChain) -> bool:
+    if not chain.flags & (ChainFlag.MODIFIED | ChainFlag.UPDATE):
+        return False
     is_a_root = chain.bref.type != BrefType.INDIRECT and len(chain.path()) == 1
     return is_a_root and chain.bref.key not in chain.volume.pfs
 

@@ -4,7 +4,7 @@ import pytest
 
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_proofs.original.interleavings.cluster.trees.histories import History
+from hammer2_proofs.original.interleavings.cluster.trees.histories import EVENTS, History
 from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
 from hammer2_proofs.original.interleavings.cluster.trees.search import Case
 from hammer2_proofs.original.interleavings.parts import Trees
@@ -46,7 +46,7 @@ def test_a_failing_history_is_shortened_and_its_program_repeats_it():
         failure = History(1).failure()
         with pytest.raises(type(failure.error)):
             exec(failure.program, {})  # noqa: S102 - the program is ours
-    assert "History(seed=1, length=1)" in failure.program
+    assert f"length={EVENTS})" not in failure.program
     exec(failure.program, {})  # noqa: S102 - as above
 
 

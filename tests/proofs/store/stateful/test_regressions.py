@@ -4,6 +4,7 @@ import pytest
 
 from hammer2_proofs.store.stateful.programs import Program
 from hammer2_proofs.store.stateful.scenarios import Setup
+from hammer2_proofs.store.stateful.system import System
 
 pytestmark = pytest.mark.slow
 

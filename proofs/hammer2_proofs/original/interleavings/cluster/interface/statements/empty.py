@@ -49,6 +49,7 @@ def an_empty_base_stands_for_an_empty_file(stored: bytes, form: Form) -> None:
     with ClusterInForm(form, soft_masters=1) as cluster:
         cluster.write(stored)
         with cluster.lock(soft=form.masters) as file:
+            read(file)  # which would otherwise be the base
             file.modify(NEW, base=b"")
         conflicts = cluster.merge(form.masters)
         expect((len(conflicts), cluster.nodes[0].data), (1, OLD) if stored else (0, NEW))
