@@ -57,7 +57,7 @@ class ContentJournal(Journal):
         self._flushed.setdefault(deref(chain.hmp), []).append(self._digest_of(own(chain)))
         await self._below.flush(chain)
         set_update(own(chain))  # the write has no tid yet, and a resync tells snapshots apart by that of their commit
-        setflush(own(chain))
+        setflush(own(chain).parent)
 
     async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
         """See ``Journal``. A snapshot's directory is outside the live tree: see ``_fence``."""
