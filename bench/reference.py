@@ -173,7 +173,7 @@ def _bytes_kept(call: Callable[[ReferenceCluster], object]) -> float:
 def figures() -> Iterator[Figure]:
     """Measure each job at both sizes, and the memory that a remount keeps."""
     for name, job in JOBS.items():
-        usual, larger = min(seconds(job, USUAL) for _ in range(3)), seconds(job, 10 * USUAL)
+        usual, larger = (min(seconds(job, size) for _ in range(3)) for size in (USUAL, 10 * USUAL))
         yield Figure(f"{name}, size {USUAL}", 1000 * usual, "ms")
         yield Figure(f"{name}, at ten times that size", larger / usual, "times", at_most=15)
     for name, call in ("rollback", _roll_back), ("resync", _fail_and_resync), ("restart", _restart):

@@ -56,7 +56,7 @@ class Batch(NamedTuple):
     key: int
     root: Copies
     id: bytes
-    """Each write renews it. So no mark covers a write that was made after its merge, even on a restored disk."""
+    """Each write renews the id, so no mark covers a write that was made after its merge, even on a restored disk."""
     is_sealed: bool
     space: int
     """The bytes that its files need in the live tree. It is 0 only if the batch has no writes."""

@@ -8,7 +8,7 @@ from hammer2_proofs.original.interleavings.raising import TimeIsUp
 
 SECONDS_BETWEEN_LINES: Final = 5
 SHARE_BETWEEN_LINES: Final = 0.1
-"""Of the time so far, so that a search of hours does not fill its log."""
+"""The pause between two lines, as a share of the time so far, so that a search of hours does not fill its log."""
 
 
 class SearchClock:
