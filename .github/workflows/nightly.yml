@@ -40,7 +40,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: sudo apt-get update && sudo apt-get install --yes libjson-c-dev
       - run: make verify-deep ARGS="${{ matrix.names }} --html verify.html"
       - if: always()
@@ -52,7 +52,7 @@ jobs:
             build/evidence
   long-tests:
     runs-on: ubuntu-latest
-    container: python:3.13-bookworm
+    container: python:3.14-bookworm
     timeout-minutes: 90
     env:
       REQUIRE_TOOLS: "1"
@@ -84,7 +84,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       # The lower bounds of pyproject.toml.
       - run: python -m pip install uv
       - run: uv venv build/oldest
@@ -95,6 +95,9 @@ jobs:
     timeout-minutes: 20
     steps:
       - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
       - run: make verify # with only the packages that it installs itself
   fuzz:
     runs-on: ubuntu-latest
@@ -103,7 +106,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       # Restore and save are separate steps because actions/cache saves nothing after a failure.
       - uses: actions/cache/restore@v5
         with:

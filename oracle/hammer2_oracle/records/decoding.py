@@ -20,10 +20,7 @@ from typing import Any, Final
 
 from hammer2_cluster.core.text import text_pieces
 
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
+from compression import zstd
 
 XZ_MEMORY_LIMIT: Final = 128 * 2**20
 """Memory that decompression may use. `xz -9` needs 65 MiB, and zstd has the same limit by default."""
