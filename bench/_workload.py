@@ -68,7 +68,7 @@ def perform(cluster: hammer2_cluster.Cluster, request: Request) -> tuple[Outcome
         return "missing", None
     except hammer2_cluster.UnknownOutcomeError:
         return "info", None
-    except (hammer2_cluster.NoQuorumError, hammer2_cluster.TimedOutError):
+    except hammer2_cluster.NoQuorumError, hammer2_cluster.TimedOutError:
         return "fail", None
 
 

@@ -142,7 +142,7 @@ def install_required(packages: Collection[str], *, compiles: bool) -> list[str]:
         options = ["--compile-bytecode"] if compiles else []
         try:
             return install_with(uv, "--quiet", "pip", "install", "--python", str(PYTHON), *options)
-        except (subprocess.CalledProcessError, OSError):
+        except subprocess.CalledProcessError, OSError:
             print("uv has failed; trying pip ...", file=sys.stderr)
     add_pip()
     option = "--compile" if compiles else "--no-compile"

@@ -147,7 +147,7 @@ def methods_of(cls: type, pattern: str, described: set[type]) -> Iterator[tuple[
     methods: dict[str, object] = {}
     for base in takewhile(lambda base: base not in described, cls.__mro__):
         if base.__module__.startswith("hammer2_"):
-            methods |= {name: getattr(cls, name) for name in vars(base) if name[0] != "_" and name not in methods}
+            methods |= {name: getattr(cls, name) for name in [*vars(base)] if name[0] != "_" and name not in methods}
     for name, member in methods.items():
         is_shown = bool(re.search(pattern.removeprefix("!"), name)) != pattern.startswith("!")
         if is_shown and (inspect.isfunction(member) or inspect.ismethod(member) or isinstance(member, property)):

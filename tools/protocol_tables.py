@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from hammer2_proofs.replication.protocol.findings import HOLDS, load
 from hammer2_spec.replication.protocol import model, tree_model
@@ -18,8 +18,8 @@ from hammer2_spec.transition_system import Action
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "protocol-results.md"
 
-Cells: TypeAlias = list[str]
-Run: TypeAlias = dict[str, Any]
+type Cells = list[str]
+type Run = dict[str, Any]
 
 
 def action_rows(module: ModuleType) -> Iterator[Cells]:

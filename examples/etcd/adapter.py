@@ -147,7 +147,7 @@ class Etcd:
     def _state(self, node: int) -> str:
         try:
             self._request(node, "range", "status")
-        except (Refused, Unknown):
+        except Refused, Unknown:
             return "behind"
         return "synchronized"
 
@@ -168,7 +168,7 @@ class Etcd:
                 response = connection.getresponse()
                 if response.status == HTTPStatus.OK:
                     return dict(json.load(response))
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 pass
         raise Unknown
 

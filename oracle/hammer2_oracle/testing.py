@@ -5,7 +5,7 @@ The strategies favour small tids, few errors and meaningful types, because wide 
 
 from collections.abc import Sequence
 from functools import cache
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
@@ -22,7 +22,6 @@ from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX, TID_MAX, PfsType
 
 __all__ = ["DecisionMachine", "configurations", "errors", "members", "semantics"]
 
-T = TypeVar("T")
 
 NEAR_TIDS = st.integers(0, 3)
 EDGE_TIDS = st.sampled_from([0, 1, 2**31, 2**32, 2**63 - 1, 2**63, 2**63 + 1, TID_MAX - 1, TID_MAX])
@@ -30,7 +29,7 @@ MASTERS_AND_SLAVES = (PfsType.MASTER, PfsType.MASTER, PfsType.MASTER, PfsType.SL
 WITH_A_PART = (*MASTERS_AND_SLAVES, PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT, PfsType.CACHE)
 
 
-def weighted(*strategies: st.SearchStrategy[T]) -> st.SearchStrategy[T]:
+def weighted[T](*strategies: st.SearchStrategy[T]) -> st.SearchStrategy[T]:
     """Choose among strategies. Unlike with ``one_of``, repeating one makes it more likely."""
     return st.integers(0, len(strategies) - 1).flatmap(strategies.__getitem__)
 

@@ -7,7 +7,7 @@ import random
 from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import dataclass
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from hypothesis import settings
@@ -42,7 +42,6 @@ CHOICE = st.randoms(use_true_random=False)
 MARKS = st.binary(min_size=8, max_size=8)
 MARK_AT = 0x100
 ROOT_KEY = 1 << 62
-Result = TypeVar("Result")
 Items = tuple[ClusterItem, ...]
 """The parent slot of the model, and that of the store."""
 
@@ -111,16 +110,18 @@ class StoredBesideModel(RuleBasedStateMachine):
 
     # ---- calls on both layers
 
-    def _both(self, call: Callable[[ChainLayer, Callable[[Pair], Chain]], Result]) -> tuple[Result, Result]:
+    def _both[Result](self, call: Callable[[ChainLayer, Callable[[Pair], Chain]], Result]) -> tuple[Result, Result]:
         return call(self.model, lambda pair: pair.model), call(self.stored, lambda pair: pair.stored)
 
-    def _same(self, call: Callable[[ChainLayer, Callable[[Pair], Chain]], Result]) -> Result:
+    def _same[Result](self, call: Callable[[ChainLayer, Callable[[Pair], Chain]], Result]) -> Result:
         """Call both layers, and return their answer, which must be equal."""
         by_model, by_store = self._both(call)
         assert by_model == by_store
         return by_store
 
-    def _await(self, call: Callable[[ChainLayer, Callable[[Pair], Chain]], Coroutine[Any, Any, Result]]) -> Result:
+    def _await[Result](
+        self, call: Callable[[ChainLayer, Callable[[Pair], Chain]], Coroutine[Any, Any, Result]]
+    ) -> Result:
         return self._same(lambda layer, of: at_once(call(layer, of)))
 
     def _sides(self, pair: Pair, items: Items) -> Iterator[tuple[ChainLayer, ClusterItem, Chain]]:

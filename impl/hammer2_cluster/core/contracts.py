@@ -15,20 +15,19 @@ import inspect
 import os
 from collections.abc import Callable, Collection
 from functools import partial
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 import icontract
 
 from hammer2_cluster.core.enforcement import Condition, Kind, Scope, enforced, is_lambda
 
-Function = TypeVar("Function", bound=Callable[..., Any])
 CHECKS_COSTLY = bool(os.environ.get("ICONTRACT_SLOW"))
 """Unlike ``icontract.SLOW``, this also holds under ``python -O``."""
 COSTLY: Final = "costly"
 """The need of a costly contract."""
 
 
-def require(
+def require[Function: Callable[..., Any]](
     condition: Condition,
     description: str | None = None,
     *,
@@ -41,7 +40,7 @@ def require(
     return _decorator(declare, condition, Kind.PRECONDITION, needs, costly)
 
 
-def ensure(
+def ensure[Function: Callable[..., Any]](
     condition: Condition, description: str | None = None, *, needs: Collection[str] = (), costly: bool = False
 ) -> Callable[[Function], Function]:
     """Declare a postcondition."""
@@ -49,7 +48,7 @@ def ensure(
     return _decorator(declare, condition, Kind.POSTCONDITION, needs, costly)
 
 
-def snapshot(
+def snapshot[Function: Callable[..., Any]](
     capture: Condition, name: str, *, needs: Collection[str] = (), costly: bool = False
 ) -> Callable[[Function], Function]:
     """Capture a value on entry, for postconditions to read as ``OLD.name``."""
@@ -60,7 +59,7 @@ def _words_of(condition: Condition) -> str | None:
     return None if is_lambda(condition) else condition.__name__.replace("_", " ").strip()
 
 
-def _decorator(
+def _decorator[Function: Callable[..., Any]](
     declare: Callable[[Condition], Any], condition: Condition, kind: Kind, needs: Collection[str], costly: bool
 ) -> Callable[[Function], Function]:
     def decorate(function: Function) -> Function:

@@ -11,12 +11,10 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextvars import Context, ContextVar, copy_context
 from operator import attrgetter
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.errors import TimedOutError
-
-Result = TypeVar("Result")
 
 
 def never() -> bool:
@@ -41,7 +39,7 @@ class Deadline(NamedTuple):
         """Return whether the operation must end."""
         return host.now() >= self.end or self.is_cancelled()
 
-    def run(self, work: Callable[[], Result]) -> Result:
+    def run[Result](self, work: Callable[[], Result]) -> Result:
         """Call a function, all of whose waits end at this deadline."""
 
         def bounded() -> Result:
@@ -114,7 +112,9 @@ def pause(seconds: float) -> None:
     wait_for(never, seconds=seconds, every=timing.IDLE_SECONDS)
 
 
-def always(work: Callable[[], Result], cleanup: Callable[[], object], *later_cleanups: Callable[[], object]) -> Result:
+def always[Result](
+    work: Callable[[], Result], cleanup: Callable[[], object], *later_cleanups: Callable[[], object]
+) -> Result:
     """Call ``work`` and then each cleanup in order, like ``try`` and ``finally``, even if Ctrl-C interrupts one.
 
     A cleanup may be called twice, and must then complete what the first call has left undone. Its second call comes
@@ -139,7 +139,7 @@ class _Condition(threading.Condition):
     __exit__ = property(attrgetter("_lock.__exit__"))
 
 
-class Answer(Future[Result]):
+class Answer[Result](Future[Result]):
     """A future that Ctrl-C cannot leave locked."""
 
     def __init__(self) -> None:

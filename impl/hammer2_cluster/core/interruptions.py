@@ -11,9 +11,6 @@ from functools import partial
 from itertools import pairwise
 from traceback import walk_tb
 from types import CodeType, FrameType, TracebackType
-from typing import TypeVar
-
-Error = TypeVar("Error", bound=BaseException)
 
 
 def is_interruption(error: BaseException | None) -> bool:
@@ -48,7 +45,7 @@ def _has_received(called: FrameType, caller: FrameType) -> bool:
     return False
 
 
-def ordinary(*kinds: type[Error]) -> tuple[type[Error], ...]:
+def ordinary[Error: BaseException](*kinds: type[Error]) -> tuple[type[Error], ...]:
     """In an ``except`` clause: match these types, but no interruption."""
     error = sys.exception()
     return kinds if isinstance(error, kinds) and not is_interruption(error) else ()

@@ -1,9 +1,5 @@
 """Exceptions for calls that crash the original."""
 
-from typing import TypeVar
-
-T = TypeVar("T")
-
 
 class Fatal(Exception):
     """The original would crash here. The message is the outcome as written in recorded traces."""
@@ -38,7 +34,7 @@ def kkassert(condition: object, line: str) -> None:
         raise KernelAssert(line)
 
 
-def deref(pointer: T | None) -> T:
+def deref[T](pointer: T | None) -> T:
     """Return the pointer, or raise NullDereference if it is NULL."""
     if pointer is None:
         raise NullDereference

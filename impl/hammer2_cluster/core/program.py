@@ -45,6 +45,6 @@ def from_here(path: str) -> str:
         return Path(path).name
     try:
         relative = Path(path).relative_to(Path.cwd())
-    except (ValueError, OSError):  # OSError: the current directory was deleted
+    except ValueError, OSError:  # OSError: the current directory was deleted
         return path
     return str(relative) if relative.parent != Path() else f"./{relative}"

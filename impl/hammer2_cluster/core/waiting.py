@@ -5,16 +5,14 @@ The layers below the operations never read the clock or suspend by themselves: t
 """
 
 from collections.abc import Callable, Coroutine, Hashable
-from typing import Any, Protocol, TypeVar
-
-Result = TypeVar("Result")
+from typing import Any, Protocol
 
 
 class WouldWaitError(RuntimeError):
     """Raised when code would block under a runner that cannot wait. The message says on what."""
 
 
-def at_once(operation: Coroutine[Any, Any, Result]) -> Result:
+def at_once[Result](operation: Coroutine[Any, Any, Result]) -> Result:
     """Run a coroutine that must not wait, and return its result. Raises WouldWaitError if it does wait."""
     try:
         operation.send(None)

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping
 from functools import cache
 from typing import Any, Final
 
-from hammer2_cluster.core.contracts import COSTLY, Function, ensure, require, snapshot
+from hammer2_cluster.core.contracts import COSTLY, ensure, require, snapshot
 from hammer2_cluster.core.enforcement import Kind, Scope, needs_of, summary
 from hammer2_cluster.core.outcomes import NullDereference
 from hammer2_cluster.original.call_log import CallLog
@@ -86,7 +86,7 @@ def _met_by_runner(
 RUNNERS_SCOPE: Final = Scope(Semantics._fields + SEQUENTIAL, _met_by)
 
 
-def operation(function: Function) -> Function:
+def operation[Function: Callable[..., Any]](function: Function) -> Function:
     """Mark a function whose runner ``on`` decides which contracts apply. This must be its innermost decorator.
 
     A coroutine sends steps to the nodes, so it also gets ``OLD.entry`` and the rules of conservation.
@@ -102,7 +102,7 @@ def operation(function: Function) -> Function:
     )(function)
 
 
-def requires_a_focus(function: Function) -> Function:
+def requires_a_focus[Function: Callable[..., Any]](function: Function) -> Function:
     """Declare the precondition of an accessor that reads the focus. Without one, it ends as it does in C."""
 
     def fault() -> Exception:
@@ -111,12 +111,14 @@ def requires_a_focus(function: Function) -> Function:
     return require(cluster_rules.has_a_focus, "a cluster with a focus", error=fault)(function)
 
 
-def ensure_ideally(*rules: Callable[..., object], needs: Collection[str] = IDEAL) -> Callable[[Function], Function]:
+def ensure_ideally[Function: Callable[..., Any]](
+    *rules: Callable[..., object], needs: Collection[str] = IDEAL
+) -> Callable[[Function], Function]:
     """Ensure costly rules that need all repairs, and no late node. They are checked in this order."""
     return _all_of(*(ensure(rule, needs=needs, costly=True) for rule in reversed(rules)))
 
 
-def lock_order_contracts() -> Callable[[Function], Function]:
+def lock_order_contracts[Function: Callable[..., Any]]() -> Callable[[Function], Function]:
     """Ensure the rules of every operation that waits for locks while it holds others."""
     return ensure_ideally(
         lock_order.a_directory_is_locked_before_anything_below_it,
@@ -124,7 +126,9 @@ def lock_order_contracts() -> Callable[[Function], Function]:
     )
 
 
-def mark_contracts(*rules: Callable[..., object], derives: bool = False) -> Callable[[Function], Function]:
+def mark_contracts[Function: Callable[..., Any]](
+    *rules: Callable[..., object], derives: bool = False
+) -> Callable[[Function], Function]:
     """Ensure these rules of ``marks``, and that damage stays. derives: whether the result has a new cluster."""
     of_the_result = (
         reference.the_result_shares_the_marks_of_its_source,
@@ -138,12 +142,12 @@ def mark_contracts(*rules: Callable[..., object], derives: bool = False) -> Call
     )
 
 
-def write_mark_contracts(rule: Callable[..., object]) -> Callable[[Function], Function]:
+def write_mark_contracts[Function: Callable[..., Any]](rule: Callable[..., object]) -> Callable[[Function], Function]:
     """Ensure a rule for the nodes that a write marks, and the rule for super-roots."""
     return mark_contracts(rule, marks.a_failed_write_to_a_super_root_flags_its_element)
 
 
-def quorum_contracts(*repairs: str) -> Callable[[Function], Function]:
+def quorum_contracts[Function: Callable[..., Any]](*repairs: str) -> Callable[[Function], Function]:
     """Ensure that ``cluster`` has access exactly with a quorum, given the repairs by which it is resolved."""
     return _all_of(
         ensure(quorum_rules.hard_access_has_a_quorum_at_the_focus, needs=QUORUM + repairs),
@@ -151,7 +155,7 @@ def quorum_contracts(*repairs: str) -> Callable[[Function], Function]:
     )
 
 
-def member_contracts() -> Callable[[Function], Function]:
+def member_contracts[Function: Callable[..., Any]]() -> Callable[[Function], Function]:
     """Ensure the rules of every write to ``cluster`` on its members, which ``OLD.able`` must have, and its verdict."""
     return _all_of(
         snapshot(writing.rejected_members, name="rejected"),
@@ -164,7 +168,7 @@ def member_contracts() -> Callable[[Function], Function]:
     )
 
 
-def write_contracts(repair: str) -> Callable[[Function], Function]:
+def write_contracts[Function: Callable[..., Any]](repair: str) -> Callable[[Function], Function]:
     """Ensure the rules of every write to ``cluster`` that returns an Error with this repair, and is void in C."""
     return _all_of(
         error_contracts(),
@@ -177,18 +181,18 @@ def write_contracts(repair: str) -> Callable[[Function], Function]:
     )
 
 
-def error_contracts() -> Callable[[Function], Function]:
+def error_contracts[Function: Callable[..., Any]]() -> Callable[[Function], Function]:
     """Ensure the rules on the number that a failed write returns."""
     return ensure_ideally(verdicts.an_error_has_a_cause, reference.a_failure_returns_the_error_of_the_cluster)
 
 
-def parent_contracts(needs: Collection[str] = IDEAL) -> Callable[[Function], Function]:
+def parent_contracts[Function: Callable[..., Any]](needs: Collection[str] = IDEAL) -> Callable[[Function], Function]:
     """Ensure the rules on the verdict of the parent of a write."""
     rules = writing.the_parent_of_a_write_is_resolved, writing.the_parent_of_a_write_keeps_its_focus
     return ensure_ideally(*rules, needs=needs)
 
 
-def search_contracts(*repairs: str) -> Callable[[Function], Function]:
+def search_contracts[Function: Callable[..., Any]](*repairs: str) -> Callable[[Function], Function]:
     """Ensure the rules that lookup and next share, given the repairs by which the members of a result agree."""
     return _all_of(
         snapshot(lambda on, cparent: searches.deciding_foci(on, cparent), name="focus_slots", needs=IDEAL, costly=True),
@@ -227,7 +231,7 @@ def search_contracts(*repairs: str) -> Callable[[Function], Function]:
     )
 
 
-def _all_of(*decorators: Callable[[Any], Any]) -> Callable[[Function], Function]:
+def _all_of[Function: Callable[..., Any]](*decorators: Callable[[Any], Any]) -> Callable[[Function], Function]:
     def decorate(function: Function) -> Function:
         for decorator in reversed(decorators):
             function = decorator(function)

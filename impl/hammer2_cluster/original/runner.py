@@ -22,14 +22,13 @@ every runner:
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_spec.original.semantics import Semantics
 
-Answer = TypeVar("Answer")
-Step = Callable[[int], Awaitable[Answer]]
+type Step[Answer] = Callable[[int], Awaitable[Answer]]
 Until = Callable[[Collection[int]], bool]
 """Given the slots that have answered, returns whether the operation can continue."""
 
@@ -51,7 +50,7 @@ class Runner(Protocol):
         unread: further members with valid data. The runner may read them too, and then removes them from the list.
         """
 
-    def ask(
+    def ask[Answer](
         self,
         cluster: Cluster,
         step: Step[Answer],

@@ -106,7 +106,7 @@ def describe(nodes: Sequence[Node], decision: Decision) -> list[str]:
     for number, node in enumerate(nodes):
         rows.append((str(number), node.type.name, shown_tid(node.tid), node.state, repr(node.data)))
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    lines = ["  ".join(map(str.ljust, row, widths, strict=True)).rstrip() for row in rows]
 
     if decision.quorum:
         masters = sum(node.type is PfsType.MASTER for node in nodes)

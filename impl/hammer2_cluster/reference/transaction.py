@@ -7,7 +7,7 @@ held, while the caller takes other steps.
 
 from collections.abc import Awaitable, Callable
 from enum import Enum, StrEnum, auto
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from hammer2_cluster.core.errors import NoSpaceError, UnavailableError
 from hammer2_cluster.core.interruptions import ordinary
@@ -30,8 +30,7 @@ from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.vocabulary import Lookup
 
-Result = TypeVar("Result")
-Command = Callable[[], Awaitable[Result]]
+type Command[Result] = Callable[[], Awaitable[Result]]
 
 
 class WouldBlockError(ClusterError):
@@ -96,7 +95,7 @@ class Transaction:
         """Whether the lock is waiting or held."""
         return self.state in (LockState.WAITING, LockState.HELD)
 
-    def perform(self, command: Command[Result], *, uses_tables: bool = True) -> Result:
+    def perform[Result](self, command: Command[Result], *, uses_tables: bool = True) -> Result:
         """Run a command under the lock, and return its result. Its error ends the transaction, and is raised."""
 
         async def checked() -> Result:
@@ -200,7 +199,7 @@ class Transaction:
         try:
             await self.engine.line_up(self.client, shared=self.shared)
             await self.on.perform(self._read if self.shared else session.writing(self._hold), LOST, FAIL)
-        except (Cancelled, GeneratorExit):  # the second one comes from closing the cluster
+        except Cancelled, GeneratorExit:  # the second one comes from closing the cluster
             self.state = LockState.RELEASED if self.error is None else LockState.FAILED
         except ordinary(Exception) as error:  # the caller gets it from raise_error
             self.error = self._public_error(error)

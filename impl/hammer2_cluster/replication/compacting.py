@@ -7,7 +7,6 @@ clients wait for their turn meanwhile, and so do not find the quorum lost.
 
 from collections.abc import Awaitable, Callable, Collection
 from functools import partial
-from typing import TypeVar
 
 from hammer2_cluster.core.errors import NoSpaceError, TimedOutError
 from hammer2_cluster.replication.failure.failures import Failures
@@ -15,10 +14,8 @@ from hammer2_cluster.replication.session.session_context import SessionContext
 from hammer2_cluster.replication.session.turn_taking import turn
 from hammer2_cluster.storage.files.file_data import is_fragmented
 
-Result = TypeVar("Result")
 
-
-async def with_room(context: SessionContext, attempt: Callable[[], Awaitable[Result]]) -> Result:
+async def with_room[Result](context: SessionContext, attempt: Callable[[], Awaitable[Result]]) -> Result:
     """Attempt a write, and once more if it lacked space and some nodes were fragmented."""
     try:
         return await attempt()

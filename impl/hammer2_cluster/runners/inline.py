@@ -2,12 +2,10 @@
 
 from collections.abc import Callable, Coroutine, Hashable, Iterator
 from enum import StrEnum
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hammer2_cluster.core.deadline import check_deadline, never
 from hammer2_cluster.runners.simulated import Pick, Simulation, Stuck
-
-Result = TypeVar("Result")
 
 
 class RealWait(StrEnum):
@@ -35,7 +33,7 @@ class Inline(Simulation):
         """Give the devices' queues a moment. Return False if all are empty."""
         return self.wait_for_devices(never)
 
-    def run(self, me: Hashable, operation: Coroutine[Any, Any, Result], pick: Pick | None = None) -> Result:
+    def run[Result](self, me: Hashable, operation: Coroutine[Any, Any, Result], pick: Pick | None = None) -> Result:
         """Run an operation, then let every node finish the steps that it was sent."""
         self._drain()
         self.start(me, operation)

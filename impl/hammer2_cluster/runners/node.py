@@ -15,14 +15,12 @@ from collections.abc import Callable, Coroutine, Generator, Hashable, Iterator
 from contextlib import AbstractContextManager, nullcontext
 from contextvars import Context
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.deadline import with_deadline
 from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Step
-
-Result = TypeVar("Result")
 
 QUEUE_LIMIT: Final = 1024
 """The most outstanding steps of a node. A node with more is treated as disconnected."""
@@ -45,7 +43,7 @@ class Suspended(NamedTuple):
 
 
 @types.coroutine
-def suspended(why: Suspended) -> Generator[Suspended, None, None]:
+def suspended(why: Suspended) -> Generator[Suspended]:
     """Yield to the scheduler until the condition holds."""
     yield why
 
@@ -55,7 +53,7 @@ class TooLate(Exception):
 
 
 @types.coroutine
-def within(
+def within[Result](
     clock: Callable[[], int],
     ticks: int,
     operation: Coroutine[Suspended, None, Result],

@@ -44,7 +44,7 @@ class Nodes:
     """Called at a node for an unreadable chain that stays in its cluster, because there is no focus to compare with."""
     root_of: Callable[[int], Chain | None] = lambda _node: None
     """Returns the PFS root of a remounted node."""
-    state: Callable[[], Hashable] = lambda: None
+    state: Callable[[], object] = lambda: None
     """Returns a value that changes with every action of the control state."""
     pulse: Callable[[int], Hashable] = lambda _node: None
     """Returns a value that changes with every completed call to a node's device."""

@@ -127,7 +127,7 @@ def _exceptions_as_exit_status() -> Iterator[None]:
         command = error.ctx.command_path.split()[1:] if error.ctx else []
         place = f" (see {pasted(*command, '--help')})" if error.ctx else ""
         raise Ending(ExitStatus.BAD_INPUT, error.format_message() + place) from None
-    except (Ending, click.exceptions.Exit):
+    except Ending, click.exceptions.Exit:
         raise
     except click.ClickException as error:
         raise Ending(ExitStatus.BAD_INPUT, error.format_message()) from None

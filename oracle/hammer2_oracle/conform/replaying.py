@@ -132,7 +132,7 @@ def _is_about_counts(divergence: VoteDivergence) -> bool:
         return divergence.violates in references.PROPERTIES
     try:
         found = divergence.profile().differences(divergence.case(), divergence.answers() or ())
-    except (ValueError, msgspec.ValidationError):  # an edited file no longer shows what was wrong
+    except ValueError, msgspec.ValidationError:  # an edited file no longer shows what was wrong
         return True
     return any(difference.field in references.FIELDS for difference in found)
 

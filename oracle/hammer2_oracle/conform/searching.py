@@ -6,7 +6,7 @@ shrinking.
 """
 
 from collections.abc import Callable
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from hypothesis import HealthCheck, Phase, given, seed, settings
 from hypothesis import strategies as st
@@ -15,9 +15,6 @@ from hypothesis.internal.conjecture.providers import AVAILABLE_PROVIDERS, Hypoth
 
 from hammer2_oracle.conform.judging import GOOD, CaseResult, Judged
 from hammer2_oracle.conform.port.examination import GivenUp
-
-J = TypeVar("J", bound=Judged)
-T = TypeVar("T")
 
 
 class SeedAlone(HypothesisProvider):
@@ -43,7 +40,7 @@ class Found(Exception):
         self.judgement = judgement
 
 
-class Notes(Generic[J]):
+class Notes[J: Judged]:
     """Forwards results until the first failure. Later cases only shrink that failure."""
 
     def __init__(self, note: Callable[[J], None]) -> None:
@@ -60,7 +57,7 @@ class Notes(Generic[J]):
         return judgement
 
 
-def smallest_bad(
+def smallest_bad[T](
     strategy: st.SearchStrategy[T],
     ask: Callable[[T], None],
     examples: int,
@@ -93,7 +90,7 @@ def smallest_bad(
 
     try:
         search()
-    except (Found, GivenUp, Flaky):
+    except Found, GivenUp, Flaky:
         if not last:
             raise
     return last[0] if last else None

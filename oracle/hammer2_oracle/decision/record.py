@@ -4,7 +4,7 @@ The input (m, f, p, s) must describe a possible cluster. The output (o, F, e, g)
 it comes from the implementation under test.
 """
 
-from typing import Annotated, Final, Literal, TypeAlias
+from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct
 
@@ -12,14 +12,14 @@ from hammer2_oracle.records.kinds import from_the_root
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX, TID_MAX
 
-U8: TypeAlias = Annotated[int, Meta(ge=0, le=255)]
-U32: TypeAlias = Annotated[int, Meta(ge=0, le=2**32 - 1)]
-I32: TypeAlias = Annotated[int, Meta(ge=-(2**31), le=2**31 - 1)]
+type U8 = Annotated[int, Meta(ge=0, le=255)]
+type U32 = Annotated[int, Meta(ge=0, le=2**32 - 1)]
+type I32 = Annotated[int, Meta(ge=-(2**31), le=2**31 - 1)]
 # msgspec supports bounds of up to 63 bits, so Vector checks the upper bound.
-Tid: TypeAlias = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": TID_MAX})]
-SlotIndex: TypeAlias = Annotated[int, Meta(ge=0, le=MAXCLUSTER - 1)]
-Member: TypeAlias = Annotated[tuple[U8, Tid, I32], Meta(description="[pfs type, mirror_tid, error] of a chain")]
-Foreign: TypeAlias = Literal["foreign"]
+type Tid = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": TID_MAX})]
+type SlotIndex = Annotated[int, Meta(ge=0, le=MAXCLUSTER - 1)]
+type Member = Annotated[tuple[U8, Tid, I32], Meta(description="[pfs type, mirror_tid, error] of a chain")]
+type Foreign = Literal["foreign"]
 """A focus that is no longer a member of the cluster."""
 MEMBER_FIELDS: Final = ("type", "tid", "error")
 

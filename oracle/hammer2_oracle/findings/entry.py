@@ -9,7 +9,7 @@ import json
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cache
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from hammer2_oracle.vote.timeline import Timeline
 from hammer2_proofs.support.paths import DATA
@@ -30,7 +30,7 @@ class Shared(NamedTuple):
     """What the finding's page has in its place, such as a link."""
 
 
-Block: TypeAlias = str | Shared | list[str]
+type Block = str | Shared | list[str]
 
 
 class Section(NamedTuple):

@@ -172,7 +172,7 @@ def _plain_blocks(lines: Lines) -> Iterator[Events]:
             return
         try:
             events = list(map(DECODE, texts))
-        except (msgspec.DecodeError, ValueError):
+        except msgspec.DecodeError, ValueError:
             return
         # As in key_twice: decoding drops a duplicate key together with its quotation marks.
         if rb"\u0022" in block or block.count(b'"') != ENCODE(events).count(b'"') or set(map(type, events)) != {dict}:

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from itertools import zip_longest
 from operator import attrgetter
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+from typing import Any, Final, NamedTuple, Protocol
 
 from msgspec import UNSET
 
@@ -19,7 +19,7 @@ from hammer2_oracle.operations.record import CHAIN_FIELDS, ChainChange, ChainRec
 from hammer2_oracle.operations.recorded import number, pack
 from hammer2_spec.vocabulary import INODE_BYTES
 
-Fields: TypeAlias = tuple[Any, ...]
+type Fields = tuple[Any, ...]
 """The fields of a chain or cluster in record order, with objects in place of numbers."""
 
 _POINTERS: Final = frozenset({"parent", "pmp"})
@@ -68,7 +68,10 @@ class Chains(NamedTuple):
         """List the chains that are new or changed."""
         if self == was:
             return []
-        same = map(operator.eq, self.fields, was.fields), map(operator.is_, self.data, was.data)
+        same = (
+            map(operator.eq, self.fields, was.fields, strict=False),
+            map(operator.is_, self.data, was.data, strict=False),
+        )
         old = [n for n, (fields, data) in enumerate(zip(*same, strict=True)) if not (fields and data)]
         return [*old, *range(len(was.fields), len(self.fields))]
 

@@ -7,7 +7,7 @@ import functools
 import json
 import operator
 import re
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, TypeAlias
+from typing import TYPE_CHECKING, Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
@@ -18,7 +18,7 @@ I32 = Annotated[int, Meta(ge=-(2**31), le=2**31 - 1)]
 # msgspec supports bounds of up to 63 bits, so decode checks the upper bound.
 U64 = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": 2**64 - 1})]
 Id = Annotated[int, Meta(ge=0, le=2**31 - 1)]
-Pointer: TypeAlias = Id | None
+type Pointer = Id | None
 """An object's number, null for NULL."""
 Count = Annotated[int, Meta(ge=1, le=2**32)]
 Runs = list[tuple[Count, U8]]
@@ -433,7 +433,7 @@ class Callback(Call, tag="callback"):
     lbase: I32
 
 
-AnyCall: TypeAlias = (
+AnyCall = (
     Kmalloc | Kfree | Kprintf | Tsleep | ChainRef | ChainDrop | ChainUnlock | ChainSetflush | Flush | ChainLock
     | ChainLookup | ChainNext | ChainCreate | ChainRename | ChainDelete | ChainModify | ChainResize | InodeRepoint
     | Vsetisdirty | InodeCreate | InodeUnlockEx | Uuidgen | Dirhash | Adjreadcounter | IoGetblk | Callback
@@ -487,7 +487,7 @@ class PfsChange(Struct, array_like=True, forbid_unknown_fields=True):
 
 _SCAN = {"key_next": U64, "key_beg": U64, "key_end": U64, "flags": I32}
 
-Type: TypeAlias = Any
+type Type = Any
 """A msgspec type built at import time, which type checkers cannot see."""
 
 OPERATIONS: Final[dict[str, tuple[dict[str, Type], Type]]] = {
@@ -585,7 +585,7 @@ def decode_arguments(op: str, args: object) -> Any:  # noqa: ANN401 - each opera
 
 
 if TYPE_CHECKING:
-    AnyStep: TypeAlias = Step
+    AnyStep = Step
 else:
     AnyStep = functools.reduce(operator.or_, STEPS.values())
 

@@ -7,7 +7,7 @@ operations become ``env`` steps, so that a replay reaches the same state without
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final, TypeAlias, cast
+from typing import Any, Final, cast
 
 from msgspec import UNSET, UnsetType, structs
 
@@ -24,7 +24,7 @@ from hammer2_proofs.original.operations.search import Case, Script
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import Lookup, Resolve
 
-Any_: TypeAlias = Any
+type Any_ = Any
 """An argument or result of any call."""
 
 _NO_FX: Final = records.Changes()

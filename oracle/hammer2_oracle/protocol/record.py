@@ -4,7 +4,7 @@ Each event may name its action and give any part of the resulting state.
 """
 
 import re
-from typing import Annotated, Any, Final, TypeAlias
+from typing import Annotated, Any, Final
 
 import msgspec
 from msgspec import Meta, Struct, ValidationError
@@ -18,14 +18,14 @@ MOST: Final = 64
 """The maximum number of masters, of slaves and of clients."""
 MAX_WRITES: Final = 4096
 """Writes that a trace can refer to, unless it has more events than this."""
-Few: TypeAlias = Annotated[int, Meta(ge=0, le=MOST)]
-Some: TypeAlias = Annotated[int, Meta(ge=1, le=MOST)]
-Number: TypeAlias = Annotated[int, Meta(ge=0, le=2**31 - 1)]
-Bounded: TypeAlias = Annotated[int, Meta(ge=0, lt=UNLIMITED)]
+type Few = Annotated[int, Meta(ge=0, le=MOST)]
+type Some = Annotated[int, Meta(ge=1, le=MOST)]
+type Number = Annotated[int, Meta(ge=0, le=2**31 - 1)]
+type Bounded = Annotated[int, Meta(ge=0, lt=UNLIMITED)]
 FIELD: Final = r"^([a-z_]+|(nodes|clients|soft)\[[0-9]{1,2}\]\.[a-z_]+)$(?!\n)"
-Item: TypeAlias = Annotated[int, Meta(ge=0)] | Annotated[str, Meta(pattern=r"^(replacement [0-9]{1,3}|mixture)$(?!\n)")]
-Value: TypeAlias = bool | Annotated[int, Meta(ge=0)] | Annotated[str, Meta(max_length=64)] | list[Item]
-Seen: TypeAlias = Annotated[
+type Item = Annotated[int, Meta(ge=0)] | Annotated[str, Meta(pattern=r"^(replacement [0-9]{1,3}|mixture)$(?!\n)")]
+type Value = bool | Annotated[int, Meta(ge=0)] | Annotated[str, Meta(max_length=64)] | list[Item]
+type Seen = Annotated[
     dict[Annotated[str, Meta(pattern=FIELD)], Value], Meta(description="values of fields of the state, by their paths")
 ]
 

@@ -8,7 +8,7 @@ file need not fit into memory. A malformed record is noted, and the check contin
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias, cast
+from typing import Any, Final, NamedTuple, Protocol, cast
 
 from hammer2_cluster.decisions import SYNC, VOTES, Decision, Vote
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read_records
@@ -21,7 +21,7 @@ from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.upstream.sync import repairs as of_sync
 from hammer2_spec.upstream.vote import repairs as of_vote
 
-Repairs: TypeAlias = of_vote.Repairs | of_sync.Repairs
+type Repairs = of_vote.Repairs | of_sync.Repairs
 
 BATCH_BYTES: Final = 2**20
 """The size of the records in one batch."""

@@ -12,15 +12,13 @@ import bz2
 import io
 import lzma
 import re
-import sys
 import zlib
 from collections.abc import Callable, Iterator
+from compression import zstd
 from itertools import chain
 from typing import Any, Final
 
 from hammer2_cluster.core.text import text_pieces
-
-from compression import zstd
 
 XZ_MEMORY_LIMIT: Final = 128 * 2**20
 """Memory that decompression may use. `xz -9` needs 65 MiB, and zstd has the same limit by default."""

@@ -111,7 +111,7 @@ def read_records(
                 kind = only or recognise(line)
             try:
                 record = kind.decode(line)
-            except (msgspec.DecodeError, UnicodeDecodeError):
+            except msgspec.DecodeError, UnicodeDecodeError:
                 kind = None
                 kind = only or recognise(line)
                 record = kind.decode(line)
@@ -201,7 +201,7 @@ def _got(line: bytes, path: str, text: str) -> str:
         value = msgspec.json.decode(line)
         for key, index in re.findall(r"\.([^.\[]+)|\[(\d+)\]", path):
             value = value[key] if key else value[int(index)]
-    except (msgspec.DecodeError, LookupError, TypeError, UnicodeDecodeError):
+    except msgspec.DecodeError, LookupError, TypeError, UnicodeDecodeError:
         return ""
     shown = str(len(value)) if " length " in text and isinstance(value, list | str) else json.dumps(value)
     return f", got {shown if len(shown) <= SHOWN else f'{shown[:SHOWN]}...'}"

@@ -4,7 +4,7 @@ Inputs must be possible. An output only needs the right shape, so that a wrong o
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Annotated, Any, Final, Literal, NoReturn, TypeAlias, cast
+from typing import Annotated, Any, Final, Literal, NoReturn, cast
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -29,7 +29,7 @@ OF_THE_RUN: Final = ("turns", "ev", "refuse", "passes", "limit", "log")
 FATAL_ENDS: Final = ("panic", "crash")
 """After these, a recorder may be unable to dump the tree."""
 
-Count: TypeAlias = Annotated[int, Meta(ge=0, le=MAX_REQUESTS)]
+type Count = Annotated[int, Meta(ge=0, le=MAX_REQUESTS)]
 
 
 class ChainRow(Strict, array_like=True):
@@ -110,8 +110,8 @@ class DeliverRow(WriteRow, tag="deliver"):
     """A write that leaves the tids above it to a later flush."""
 
 
-EventRows: TypeAlias = list[StopRow | FreezeRow | RemasterRow | FlushRow | FailRow | WriteRow | DeliverRow]
-LogRow: TypeAlias = tuple[int | Literal["ask", "scan", "got", "create", "modify", "delete", "pass"], ...]
+type EventRows = list[StopRow | FreezeRow | RemasterRow | FlushRow | FailRow | WriteRow | DeliverRow]
+type LogRow = tuple[int | Literal["ask", "scan", "got", "create", "modify", "delete", "pass"], ...]
 
 LOG_LENGTHS: Final = {
     "ask": (2,),

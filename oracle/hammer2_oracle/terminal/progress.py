@@ -22,7 +22,7 @@ def total_bytes(files: Sequence[str]) -> int | None:
     """Return the total size of the files, or None if it is unknown."""
     try:
         status = [os.fstat(sys.stdin.fileno()) if file == "-" else Path(file).stat() for file in files]
-    except (OSError, ValueError, AttributeError):
+    except OSError, ValueError, AttributeError:
         return None
     return (
         sum(file_status.st_size for file_status in status)

@@ -7,14 +7,12 @@ the user accepts the restriction with ``--accept``.
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from enum import StrEnum
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import click
 
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_proofs.support.status import ExitStatus, worst
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 
 class Gap(StrEnum):
@@ -123,7 +121,7 @@ def restrictions_json(restrictions: Iterable[Restriction]) -> list[dict[str, Any
     return [restriction._asdict() for restriction in restrictions]
 
 
-def accept_option(*gaps: Gap, text: str) -> Callable[[F], F]:
+def accept_option[F: Callable[..., Any]](*gaps: Gap, text: str) -> Callable[[F], F]:
     """Add ``--accept``, with the kinds of restriction that a command can meet."""
     return click.option("--accept", type=click.Choice([gap.value for gap in gaps]), multiple=True, help=text)
 

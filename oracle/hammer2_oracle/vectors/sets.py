@@ -12,7 +12,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from random import Random
-from typing import Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 from msgspec import UNSET, structs
@@ -34,7 +34,7 @@ from hammer2_spec.original.decision.configuration import FOREIGN, Configuration,
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag
 
-Kind: TypeAlias = Literal["resolve vector", "operation trace", "protocol trace"]
+type Kind = Literal["resolve vector", "operation trace", "protocol trace"]
 PRIME: Final = 23
 """The order of the covering array. It must be at least the number of member classes."""
 NMASTERS: Final = (None, 0, 1, 2, 3, 4, 5, 8, 9, 255)

@@ -45,7 +45,7 @@ def _violated_properties(configuration: Configuration, right: Verdict, got: Verd
     """Return the properties that a wrong answer violates, or none if the answer has invalid types."""
     try:
         return [prop.name for prop in broken(configuration, right, got)]
-    except (TypeError, LookupError):
+    except TypeError, LookupError:
         return []
 
 

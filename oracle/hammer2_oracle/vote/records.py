@@ -5,7 +5,7 @@ Inputs must be possible. An output may be anything that its C type can hold, so 
 
 from collections.abc import Sequence
 from itertools import accumulate
-from typing import Annotated, Any, Final, Literal, TypeAlias
+from typing import Annotated, Any, Final, Literal
 
 from msgspec import UNSET, Meta, Struct, UnsetType
 from msgspec.structs import astuple
@@ -18,7 +18,7 @@ from hammer2_spec.upstream.vote.constants import PFSBOUNDARY, TOP
 from hammer2_spec.upstream.vote.notation import code_name
 from hammer2_spec.vocabulary import MAXCLUSTER
 
-Bit: TypeAlias = Annotated[int, Meta(ge=0, le=1)]
+type Bit = Annotated[int, Meta(ge=0, le=1)]
 
 
 class Strict(Struct, forbid_unknown_fields=True, gc=False):
@@ -232,7 +232,7 @@ def answers_of(case: Call | Run, output: CheckOutput | Sequence[CollectOutput]) 
         if len(output) != len(chains):
             raise ValueError(f"{counted(len(output), 'answer')} for {len(chains)} collects")
         slots = len(case.types)
-        answers = tuple(map(_collected, output, chains))
+        answers = tuple(map(_collected, output, chains, strict=True))
     else:
         raise ValueError("expected an object for each check, and an array for each collect")  # noqa: TRY004 - bad input
     for answer in answers:

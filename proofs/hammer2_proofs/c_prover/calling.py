@@ -10,7 +10,7 @@ condition under which it has that one. A concrete word has one alternative, with
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.c_prover import prelude, words
 from hammer2_proofs.c_prover.declarations import Unit
@@ -41,10 +41,10 @@ from hammer2_spec.original.decision.configuration import FOREIGN, Configuration,
 from hammer2_spec.upstream.vote.calls import Call, Result
 from hammer2_spec.upstream.vote.notation import RANGES
 
-Case: TypeAlias = Call | Configuration
+type Case = Call | Configuration
 """An input, with concrete or symbolic fields."""
-Lifted: TypeAlias = Any
-Variables: TypeAlias = Mapping[str, int | Bits]
+type Lifted = Any
+type Variables = Mapping[str, int | Bits]
 """The values of the global variables during a call."""
 
 CHAIN_MEMBERS: Final = {"key": "bref.key", "keybits": "bref.keybits", "type": "bref.type", "tid": "bref.modify_tid"}

@@ -12,13 +12,13 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from functools import reduce
 from operator import and_
-from typing import Final, TypeAlias
+from typing import Final
 
 from pysat.solvers import Solver
 
 from hammer2_proofs.engines.smt.obligations import INTERRUPTED
 
-Literal: TypeAlias = int
+type Literal = int
 """The number of an input or gate, negative for its negation."""
 
 TRUE: Final = 1

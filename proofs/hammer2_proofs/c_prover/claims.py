@@ -7,7 +7,7 @@ A property's *hypothesis* is listed separately, because a property holds vacuous
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+from typing import Any, Final, NamedTuple, Protocol
 
 from hammer2_cluster.original.resolve import resolve
 from hammer2_cluster.upstream.cluster_check import check, looks_like
@@ -46,7 +46,7 @@ class Evaluator(Protocol):
         """Return whether a predicate of the dialect is defined and true."""
 
 
-Goal: TypeAlias = Callable[[Evaluator, Lifted, Lifted], Truth]
+type Goal = Callable[[Evaluator, Lifted, Lifted], Truth]
 """A condition on an input and, for properties of two calls, on another input of the same size."""
 
 

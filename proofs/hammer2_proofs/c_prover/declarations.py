@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from pycparser import c_ast, c_lexer, c_parser
 
@@ -22,7 +22,7 @@ from hammer2_proofs.c_prover.program import Place, Unsupported, outside
 from hammer2_proofs.c_prover.tokens import MISSING_INCLUDE, NAME, Sources, Token, Tokens, decoded, lines_of, read, split
 from hammer2_proofs.c_prover.unread_headers import KERNEL_SERVICES, doubt_declared_names
 
-Node: TypeAlias = Any
+type Node = Any
 """A node of pycparser's syntax tree."""
 
 OURS: Final = Place("<prelude>", 1)

@@ -91,7 +91,7 @@ class Preprocessor:
         if path.resolve() in self._once:
             return
         groups = [_Group(Place(str(path), 1), active=True, settled=True, doubt=doubt)]
-        text = Tokens()
+        text: Tokens = []
         for line in self._read(path):
             self._macros.spend(len(line), line[0].place)
             if line[0].text != "#":

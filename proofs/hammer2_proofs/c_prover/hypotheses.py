@@ -4,7 +4,7 @@
 reaches the hypothesis. The predicates are lifted for the solver, and keep to the dialect.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final
 
 from hammer2_spec.upstream.vote import check
@@ -90,7 +90,7 @@ def has_an_order(call: Call, result: Result) -> bool:
     return len(call.slots) > 1 and result.code is not None
 
 
-HYPOTHESES: Final[dict[Callable[..., bool], Callable[[Call, Result], bool]]] = {
+HYPOTHESES: Final[Mapping[object, Callable[[Call, Result], bool]]] = {
     check.success_needs_a_quorum: succeeds,
     check.quorums_overlap: succeeds,
     check.a_failed_node_is_no_vote: succeeds,

@@ -10,12 +10,12 @@ such as a header that was not read. An *item* is the tokens of one declaration o
 import re
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.tokens import MISSING_INCLUDE, NAME, Token, Tokens
 
-Kind: TypeAlias = Literal["function", "prototype", "type", "variable", "tag"]
+type Kind = Literal["function", "prototype", "type", "variable", "tag"]
 
 DEPTH: Final = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
 TAGS: Final = ("struct", "union", "enum")
@@ -126,7 +126,7 @@ def _is_cast(tokens: Tokens, end: int) -> bool:
 
 def normalized(tokens: Tokens, assumed: set[str]) -> Tokens:
     """Drop harmless attributes, and fold each other extension into one token. Note the macros that are assumed."""
-    kept = Tokens()
+    kept: Tokens = []
     i = 0
     while i < len(tokens):
         token = tokens[i]
@@ -259,7 +259,7 @@ class Index:
 
     def _without_bodies(self, item: Tokens) -> Tokens:
         """Index each definition of a structure, union or enumeration, at any depth, and leave only its tag."""
-        kept = Tokens()
+        kept: Tokens = []
         i = 0
         while i < len(item):
             keywords = [k for k, token in enumerate(kept) if token.text in TAGS] if _opens_tag(item, i) else []

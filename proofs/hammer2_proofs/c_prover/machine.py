@@ -11,7 +11,7 @@ belongs to the caller.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from hammer2_proofs.c_prover import paths, words
 from hammer2_proofs.c_prover.program import (
@@ -45,7 +45,7 @@ from hammer2_proofs.c_prover.program import (
 from hammer2_proofs.c_prover.words import UNSET, Word
 from hammer2_proofs.engines.smt.values import Truth, conjunction, negation
 
-Memory: TypeAlias = dict[Variable, dict[Path, Word]]
+type Memory = dict[Variable, dict[Path, Word]]
 """The inner dictionaries are shared between states, and never changed."""
 
 BLANK: Final[Word] = {UNSET: True}

@@ -163,7 +163,7 @@ class Macros:
     def _substituted(self, macro: Macro, arguments: dict[str, Tokens], place: Place) -> Tokens:
         """Put the arguments into a macro's body. Each is expanded first, unless it is an operand of # or ##."""
         body = macro.body
-        output = Tokens()
+        output: Tokens = []
         expanded: dict[str, Tokens] = {}
         variadic_names = (macro.parameters or [])[-1:] if macro.variadic else []
         for i, token in enumerate(body):

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from itertools import count
-from typing import Final, TypeAlias
+from typing import Final
 
 from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, negation
 
@@ -35,7 +35,7 @@ class Side:
     """The order of creation. A side is newer than all sides in its ``before``."""
 
 
-Guard: TypeAlias = tuple[Side, ...]
+type Guard = tuple[Side, ...]
 """Disjoint sides, oldest first. Execution is on one of them."""
 
 ALWAYS: Final[Guard] = (Side((), test=True, condition=True),)

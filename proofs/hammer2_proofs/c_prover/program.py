@@ -4,7 +4,7 @@ Expressions have no side effects and no short circuits, and every conversion is 
 """
 
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 
 class Place(NamedTuple):
@@ -76,7 +76,7 @@ class Struct:
     tag: str
 
 
-Type: TypeAlias = Integer | Pointer | Array | Struct | None
+type Type = Integer | Pointer | Array | Struct | None
 """None is void."""
 
 BOOL: Final = Integer(1, signed=False)
@@ -131,7 +131,7 @@ class Index(NamedTuple):
     length: int
 
 
-Path: TypeAlias = tuple[str | Index, ...]
+type Path = tuple[str | Index, ...]
 
 
 class Address(NamedTuple):
@@ -203,7 +203,7 @@ class Binary:
     right: "Expression"
 
 
-Expression: TypeAlias = Constant | Load | Part | Convert | Reinterpret | Binary
+type Expression = Constant | Load | Part | Convert | Reinterpret | Binary
 
 
 # ---------------------------------------------------------------- instructions
@@ -250,8 +250,8 @@ class Undefined(NamedTuple):
     behaviour: str
 
 
-Instruction: TypeAlias = Label | Jump | Store | Copy | Stop | Undefined
-Code: TypeAlias = list[tuple[Place, Instruction]]
+type Instruction = Label | Jump | Store | Copy | Stop | Undefined
+type Code = list[tuple[Place, Instruction]]
 
 
 class Program(NamedTuple):

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import product
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import z3
 
@@ -27,7 +27,7 @@ from hammer2_proofs.engines.smt.values import Bits, Truth, conjunction, disjunct
 SAMPLED_FROM: Final = 7
 """From this number of slots on, check is tested on random calls before its proof is tried."""
 
-Shrink: TypeAlias = Callable[[Lifted, Callable[[Lifted], bool]], Case]
+type Shrink = Callable[[Lifted, Callable[[Lifted], bool]], Case]
 """Simplifies an input for as long as it fails."""
 
 
@@ -98,7 +98,7 @@ class _Concrete:
     def holds(self, predicate: Callable[..., object], *arguments: object) -> Truth:
         try:
             return bool(predicate(*arguments))
-        except (TypeError, IndexError):  # for example, it looks up a focus that is none or foreign
+        except TypeError, IndexError:  # for example, it looks up a focus that is none or foreign
             return False
 
 

@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import pairwise, permutations, product
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import numpy as np
 import z3
@@ -27,11 +27,11 @@ from hammer2_proofs.c_prover.circuit import FALSE, PATTERNS, TRUE, Circuit, Lite
 from hammer2_proofs.engines.smt.obligations import ASK, INTERRUPTED, Found
 from hammer2_proofs.engines.smt.values import Truth, concrete_truth, conjunction
 
-Table: TypeAlias = tuple[int, ...]
+type Table = tuple[int, ...]
 """The value of a term for each value of the byte."""
-Atom: TypeAlias = int | Table | str
+type Atom = int | Table | str
 """A constant, a function of the byte, or the name of a term that is not expanded."""
-Alternatives: TypeAlias = dict[Atom, Literal]
+type Alternatives = dict[Atom, Literal]
 """A number, as the condition under which it equals each atom. Exactly one of the conditions is true."""
 
 MAX_ALTERNATIVES: Final = 64
@@ -223,7 +223,7 @@ class Abstraction:
         apply = NUMERALS.get(kind, operator.floordiv)
         if isinstance(left, int) and isinstance(right, int):
             return int(apply(left, right))
-        table = tuple(map(apply, _table(left), _table(right)))
+        table = tuple(map(apply, _table(left), _table(right), strict=True))
         if min(table) == max(table):
             return int(table[0])
         if table not in self._terms:
@@ -233,7 +233,7 @@ class Abstraction:
 
     def _by_thresholds(self, left: int | Table, right: int | Table) -> Literal | None:
         """Express ``left < right`` by comparisons of the byte with constants, if a few are enough."""
-        truths = [TRUE if is_less else FALSE for is_less in map(operator.lt, _table(left), _table(right))]
+        truths = [TRUE if is_less else FALSE for is_less in map(operator.lt, _table(left), _table(right), strict=True)]
         thresholds = [value for value in BYTE_VALUES[1:] if truths[value] != truths[value - 1]]
         if len(thresholds) > MAX_THRESHOLDS:
             return None

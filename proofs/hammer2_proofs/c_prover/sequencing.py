@@ -7,7 +7,7 @@ that *escapes*, which means that a pointer to it exists.
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import permutations
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from hammer2_proofs.c_prover.program import (
     Address,
@@ -25,7 +25,7 @@ from hammer2_proofs.c_prover.program import (
     Variable,
 )
 
-Region: TypeAlias = Variable | None
+type Region = Variable | None
 """A variable, or None for anything that a pointer may reach."""
 INDIRECT: Final = None
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
 from pathlib import Path
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from hammer2_cluster.core.text import utf8
 from hammer2_proofs.c_prover.listings import without_numbers
@@ -59,7 +59,7 @@ class Token(NamedTuple):
     """Whether it is in an expanded argument, where a macro of an unread header would have replaced it."""
 
 
-Tokens: TypeAlias = list[Token]
+type Tokens = list[Token]
 
 
 class Sources(NamedTuple):

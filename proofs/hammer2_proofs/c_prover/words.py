@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 from itertools import product
-from typing import Final, TypeAlias, cast
+from typing import Final, cast
 
 import z3
 
@@ -40,10 +40,10 @@ class Unset(Enum):
 
 
 UNSET: Final = Unset.UNSET
-Scalar: TypeAlias = int | Term | Bits
-Alternative: TypeAlias = Scalar | Address | Unset | None
-Word: TypeAlias = dict[Alternative, Truth]
-Report: TypeAlias = Callable[[Truth, str], None]
+Scalar = int | Term | Bits
+type Alternative = Scalar | Address | Unset | None
+type Word = dict[Alternative, Truth]
+type Report = Callable[[Truth, str], None]
 """``report(condition, behaviour)`` records undefined behaviour."""
 
 MAX_ALTERNATIVES: Final = 48
@@ -178,8 +178,8 @@ def _holds(test: Callable[[Alternative, Alternative], Truth], x: Word, y: Word) 
     table = [[test(a, b) for b in y] for a in x]
     if all(cell is True for row in table for cell in row):
         return True
-    rows = (disjunction(*map(conjunction, y.values(), row)) for row in table)
-    return disjunction(*map(conjunction, x.values(), rows))
+    rows = (disjunction(*map(conjunction, y.values(), row, strict=True)) for row in table)
+    return disjunction(*map(conjunction, x.values(), rows, strict=True))
 
 
 def equal(x: Word, y: Word) -> Truth:

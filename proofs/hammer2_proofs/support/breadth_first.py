@@ -9,12 +9,9 @@ equal keys have successors with equal keys. Each caller says why its key is such
 
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from typing import TypeVar
-
-State = TypeVar("State")
 
 
-def breadth_first(
+def breadth_first[State](
     starts: Iterable[State], successors: Callable[[State], Iterable[State]], key: Callable[[State], Hashable]
 ) -> Iterator[State]:
     """Yield each state as soon as it is found, beginning with the starts. Nothing is computed ahead of the caller."""

@@ -3,9 +3,8 @@
 import sys
 import threading
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
-Result = TypeVar("Result")
 _SOURCES: Final = ("ctypes callback", "cffi callback")
 """Python reports the exceptions of finalizers in the same way, but those may belong to any earlier test."""
 
@@ -53,7 +52,7 @@ class _Hook:
 _HOOK: Final = _Hook()
 
 
-def with_callback_errors(function: Callable[..., Result], *arguments: object) -> Result:
+def with_callback_errors[Result](function: Callable[..., Result], *arguments: object) -> Result:
     """Call a function, and raise the first exception of a callback meanwhile. It may have caused any later error."""
     __tracebackhide__ = True  # for pytest
     call = _Call()

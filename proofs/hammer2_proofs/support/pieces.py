@@ -10,7 +10,7 @@ from functools import partial
 from io import StringIO
 from math import ceil
 from random import Random
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_proofs.support.broken_rule import BROKEN_RULE, NO_CRASH, first_frames, rule_broken_by
 from hammer2_proofs.support.isolation import Died
@@ -19,9 +19,6 @@ from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.workers import in_workers
-
-Piece = TypeVar("Piece")
-Result = TypeVar("Result")
 
 CRASHES: Final = (signal.SIGSEGV, signal.SIGBUS, signal.SIGABRT, signal.SIGILL, signal.SIGFPE)
 
@@ -34,16 +31,16 @@ class NotPassed(Exception):
         self.status = status
 
 
-def drawn_and_rest(items: Sequence[Piece], one_in: int) -> tuple[list[Piece], list[Piece]]:
+def drawn_and_rest[Piece](items: Sequence[Piece], one_in: int) -> tuple[list[Piece], list[Piece]]:
     """Draw one in so many items, rounded up, with the default seed. Both lists keep the order of the items."""
     drawn = set(Random(DEFAULT_SEED).sample(range(len(items)), ceil(len(items) / one_in)))  # noqa: S311 - no secret
     rest = [item for position, item in enumerate(items) if position not in drawn]
     return [items[position] for position in sorted(drawn)], rest
 
 
-def results_of(
+def results_of[Piece, Result](
     check: Callable[[Piece], Result], pieces: Sequence[Piece], sampled: int = 0
-) -> Generator[Result, None, None]:
+) -> Generator[Result]:
     """Print the output of each piece, and yield its result. The first ``sampled`` pieces are the sample.
 
     Raises NotPassed for the first piece that raises anything, or is killed.
@@ -67,7 +64,7 @@ def results_of(
             yield result
 
 
-def _with_output(check: Callable[[Piece], Result], piece: Piece) -> tuple[str, Result | NotPassed]:
+def _with_output[Piece, Result](check: Callable[[Piece], Result], piece: Piece) -> tuple[str, Result | NotPassed]:
     output = StringIO()
     result: Result | NotPassed
     try:

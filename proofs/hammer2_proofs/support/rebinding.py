@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 from inspect import isfunction
 from types import FunctionType, ModuleType
-from typing import Any, TypeAlias
+from typing import Any
 
-Name: TypeAlias = tuple[str, str]
+type Name = tuple[str, str]
 """The names of a module and a function."""
 
 

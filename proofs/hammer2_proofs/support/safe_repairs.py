@@ -12,14 +12,13 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from functools import cache
 from itertools import combinations
-from typing import Generic, NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple
 
-Switches: TypeAlias = frozenset[str]
-Group: TypeAlias = tuple[str, ...]
-Input = TypeVar("Input", bound=Hashable)
+type Switches = frozenset[str]
+type Group = tuple[str, ...]
 
 
-class Checker(NamedTuple, Generic[Input]):
+class Checker[Input: Hashable](NamedTuple):
     """The inputs and properties of one subject."""
 
     violated: Callable[[Input, Switches], AbstractSet[str]]
@@ -31,7 +30,7 @@ class Checker(NamedTuple, Generic[Input]):
     """
 
 
-class Regression(NamedTuple, Generic[Input]):
+class Regression[Input: Hashable](NamedTuple):
     """An input, and a property that a change breaks on it."""
 
     input: Input
@@ -42,7 +41,7 @@ class NoSafePlan(Exception):
     """No set of further repairs makes a repair safe."""
 
 
-class Planner(Generic[Input]):
+class Planner[Input: Hashable]:
     """A search for safe changes. Earlier regressions are tried first, and refute most candidates without a search."""
 
     def __init__(self, checker: Checker[Input], known: Iterable[Input] = ()) -> None:
@@ -116,7 +115,7 @@ class Planner(Generic[Input]):
             yield f"the smallest groups without a regression are {derived}, not {[*recommended]}"
 
 
-def _first_regression(
+def _first_regression[Input: Hashable](
     inputs: Iterable[Input], violated: Callable[[Input, Switches], AbstractSet[str]], before: Switches, after: Switches
 ) -> Regression[Input] | None:
     for case in inputs:

@@ -7,13 +7,9 @@ equals its case is skipped.
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
-from typing import TypeVar
-
-Case = TypeVar("Case")
-Item = TypeVar("Item")
 
 
-def shrink(
+def shrink[Case](
     case: Case,
     candidates: Callable[[Case], Iterable[Case]],
     fails: Callable[[Case], bool],
@@ -42,7 +38,7 @@ def shrink(
             skipped = 0
 
 
-def without_blocks(items: tuple[Item, ...]) -> Iterator[tuple[Item, ...]]:
+def without_blocks[Item](items: tuple[Item, ...]) -> Iterator[tuple[Item, ...]]:
     """Yield a sequence without each block of neighbours, long blocks first. Pairs may begin anywhere."""
     for power in reversed(range(len(items).bit_length())):
         length = 2**power

@@ -6,23 +6,19 @@ from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from functools import partial
 from select import select
-from typing import Generic, TypeVar
 
 from hammer2_proofs.support import jobs
 from hammer2_proofs.support.isolation import Child, Died
 from hammer2_proofs.support.options import usable_cores
 
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
-
-def in_workers(
+def in_workers[Item, Result](
     check: Callable[[Item], Result],
     items: Iterable[Item],
     processes: int | None,
     if_died: Callable[[Died], Result] | None = None,
     sampled: int = 0,
-) -> Generator[Result, None, None]:
+) -> Generator[Result]:
     """Yield the results in order. Each comes from a fresh fork, so a check cannot affect the next one.
 
     An item is taken only when a worker is free, so that a Draw can end the run. If a worker ends without a result,
@@ -51,7 +47,7 @@ def in_workers(
         workers.close()
 
 
-class _Workers(Generic[Result]):
+class _Workers[Result]:
     """The workers whose results have yet to be taken, in the order of their start."""
 
     def __init__(self, if_died: Callable[[Died], Result] | None) -> None:
@@ -84,7 +80,7 @@ class _Workers(Generic[Result]):
                 self._results[worker] = self._if_died(death) if self._if_died else death
         return not ended
 
-    def next_results(self) -> Generator[Result, None, None]:
+    def next_results(self) -> Generator[Result]:
         """Errors keep their place in the order too, so the first one does not depend on the number of workers."""
         while self._started and self._started[0] in self._results:
             result = self._results.pop(self._started.popleft())
@@ -97,7 +93,7 @@ class _Workers(Generic[Result]):
             worker.close()
 
 
-def _result_or_error(work: Callable[[], Result]) -> Result | Exception:
+def _result_or_error[Result](work: Callable[[], Result]) -> Result | Exception:
     try:
         return work()
     except Exception as error:  # noqa: BLE001 - the parent raises it

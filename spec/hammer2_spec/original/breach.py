@@ -6,7 +6,7 @@ A clause returns True or a Breach, which is false. So ``holds or Breach(...)`` b
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 from enum import IntEnum, auto
-from typing import Any, TypeAlias
+from typing import Any
 
 from hammer2_spec.original.cluster_rules import ChainView
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, ChainFlag, ClusterFlag, Error, Resolve, names_of
@@ -42,7 +42,7 @@ class Breach:
         return f"{self.subject} is {self.found}; it must be {self.allowed}"
 
 
-Holds: TypeAlias = bool | Breach
+type Holds = bool | Breach
 
 
 def equal(stage: Stage, subject: str, found: object, allowed: object, text: Callable[[Any], str] = str) -> Holds:

@@ -15,11 +15,10 @@ A restore from a backup makes one side forget merges. Then the mark no longer ``
 
 from collections.abc import Hashable, Mapping, Sequence
 from enum import Enum, auto
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 Content = Hashable
 """Anything that tells the contents of files apart. None stands for no file."""
-SomeContent = TypeVar("SomeContent", bound=Content)
 
 
 class Write(NamedTuple):
@@ -41,7 +40,7 @@ class Verdict(Enum):
     """The quorum's file stays, the written content gets a name of its own, and the user is told."""
 
 
-def base_of(name: bytes, seen: Mapping[bytes, SomeContent], no_file: SomeContent) -> SomeContent:
+def base_of[SomeContent: Content](name: bytes, seen: Mapping[bytes, SomeContent], no_file: SomeContent) -> SomeContent:
     """Return the base of a write: the content that its writer last read or wrote under the name.
 
     A writer that has seen none can only create a file. What the node shows may have arrived unseen, so it never counts.

@@ -6,7 +6,7 @@ import lzma
 import random
 from collections.abc import Iterator
 from functools import cache
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 import pytest
@@ -24,7 +24,7 @@ EDITS = 2500
 UNRECORDED = {"relocked_lookup", "kept_unreadable", "no_soft_fallback"}
 """Repairs that no public trace exercises. The last two change only what other repairs do."""
 
-Json: TypeAlias = Any
+type Json = Any
 
 
 @cache

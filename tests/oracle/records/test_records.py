@@ -8,7 +8,7 @@ import tracemalloc
 from collections.abc import Callable, Iterator
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any
 
 import jsonschema
 import msgspec
@@ -29,7 +29,7 @@ from tests.support.paths import ROOT
 
 GOLDEN = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"
 
-Json: TypeAlias = Any
+type Json = Any
 
 ANY_KIND = (
     "resolve vector or operation trace or protocol trace or ITF trace or check record or collect record "

@@ -117,7 +117,7 @@ def evaluation(symbolic, call):
 def compare(directory, bodies, calls, helpers=""):
     """Compare both ways of executing each body with the compiler. Return the numbers of defined and undefined runs."""
     names = [f"f{i}" for i in range(len(bodies))]
-    text = INCLUDE + helpers + "".join(map(as_check, bodies, names))
+    text = INCLUDE + helpers + "".join(map(as_check, bodies, names, strict=True))
     symbolic, _ = any_call(len(calls[0].slots))
     models = [evaluation(symbolic, call) for call in calls]
     defined, undefined = {}, 0

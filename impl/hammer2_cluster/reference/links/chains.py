@@ -46,9 +46,8 @@ class LinkedChains:
 
     async def root(self, node: int) -> Chain:
         """Return the mirror of a node's PFS root, with a new reference."""
-        root: Chain
         [root] = await self.links[node].call("root")
-        return root
+        return cast("Chain", root)
 
     async def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode | None, Cluster | None, int]:
         """Create a directory under a node's super-root. Its inode and its cluster are the client's."""

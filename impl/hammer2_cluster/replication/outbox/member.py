@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import replace
 from enum import Enum, auto
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import DamagedError, FilesystemError, NoSpaceError, QuorumLostError
@@ -36,7 +36,6 @@ from hammer2_cluster.storage.tree.volume_header import BadVolumeError, confirmed
 from hammer2_spec.replication.merging import covered, droppable
 from hammer2_spec.vocabulary import ClusterFlag, PfsType
 
-Result = TypeVar("Result")
 Mount = Callable[[], Awaitable[Volume]]
 """Opens a member's volume for writing."""
 Merge = Callable[[Volume, Filesystem], Awaitable[None]]
@@ -100,7 +99,7 @@ class Member(ABC):
     # ---- what a front end supplies
 
     @abstractmethod
-    def _look(self, work: Callable[[Volume], Result]) -> Result:
+    def _look[Result](self, work: Callable[[Volume], Result]) -> Result:
         """Call a function with ``flushed_volume``, while nothing writes to the disk."""
 
     @abstractmethod
@@ -129,7 +128,7 @@ class Member(ABC):
 
     # ---- without a quorum
 
-    def read(self, look: Callable[[SoftView], Result]) -> Result:
+    def read[Result](self, look: Callable[[SoftView], Result]) -> Result:
         """Call a function with the member's files, which may be stale."""
 
         def work(volume: Volume) -> Result:

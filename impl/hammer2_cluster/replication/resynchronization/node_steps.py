@@ -3,7 +3,6 @@
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from enum import Enum
-from typing import TypeVar
 
 from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.original.objects import Pfs
@@ -19,8 +18,6 @@ from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
 from hammer2_spec.replication.protocol.state import syncing
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE
-
-Result = TypeVar("Result")
 
 
 class Interrupted(UnavailableError):
@@ -75,7 +72,7 @@ class NodeSteps:
             return key >= DIRHASH_VISIBLE
         return not any(key in keys for keys in own_keys(has_soft_members=bool(self.failures.soft_types)))
 
-    async def at(self, node: int, step: Callable[[], Awaitable[Result]]) -> Result:
+    async def at[Result](self, node: int, step: Callable[[], Awaitable[Result]]) -> Result:
         """Run a step at a node, for as long as its device is active. Raises Interrupted, or the step's error."""
         await self.on.wait(lambda: not self.on.has_news_of(node), f"news of node {node}")
         handle = self.on.chains.kmalloc()
@@ -95,7 +92,7 @@ class NodeSteps:
             return answer
         raise Interrupted(f"node {node} does not answer")
 
-    async def at_target(self, step: Callable[[], Awaitable[Result]]) -> Result:
+    async def at_target[Result](self, step: Callable[[], Awaitable[Result]]) -> Result:
         """Run a step of a pass at the target, with its tree locked. Raises RestartPass if the pass is over.
 
         A later session restamps under the same lock and skips dirty nodes, so only one of the two succeeds.

@@ -15,8 +15,8 @@ from typing import Final
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.modifying import PFS_IDENTITY, TABLE
 from hammer2_cluster.replication.disks.tree_diff import content_of, entries_below
-from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps, Result
-from hammer2_cluster.replication.resynchronization.snapshot_copy import SnapshotCopy
+from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
+from hammer2_cluster.replication.resynchronization.snapshot_copy import AtTarget, SnapshotCopy
 from hammer2_cluster.storage.files.blocks import super_root_entry
 from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.tree import flush
@@ -78,7 +78,7 @@ async def give_up_version(steps: NodeSteps, poll: Callable[[], None]) -> None:
         await _Emptying(steps, volume, Replicas.of({steps.target: volume}), _at_once).run(poll, gathers=gathers_remains)
 
 
-async def _at_once(step: Callable[[], Awaitable[Result]]) -> Result:
+async def _at_once[Result](step: Callable[[], Awaitable[Result]]) -> Result:
     return await step()
 
 
@@ -90,7 +90,7 @@ class _NewTree(SnapshotCopy):
         steps: NodeSteps,
         volume: Volume,
         replicas: Replicas,
-        at_target: Callable[[Callable[[], Awaitable[Result]]], Awaitable[Result]],
+        at_target: AtTarget,
     ) -> None:
         super().__init__(replicas, volume, at_target, steps.chains.content)
         self._steps: Final = steps

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.replication.disks.rereading import read_twice
@@ -25,8 +25,6 @@ from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
 from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE
-
-Result = TypeVar("Result")
 
 
 class Sources:
@@ -112,7 +110,7 @@ class Sources:
                         volume = self._unpinned[node] = Volume(device, header, node)
                         self._disks[node] = Disk.of(volume)
 
-    async def _in_time(self, call: Coroutine[Any, None, Result]) -> Result:
+    async def _in_time[Result](self, call: Coroutine[Any, None, Result]) -> Result:
         on = self._steps.on
         return await within(on.clock, deref(on.longest_step), call)
 
@@ -212,7 +210,7 @@ class Sources:
             return Block(b"", False)
         return Block(bytes(data), not error)
 
-    async def _at_source(self, node: int, step: Callable[[], Awaitable[Result]]) -> Result:
+    async def _at_source[Result](self, node: int, step: Callable[[], Awaitable[Result]]) -> Result:
         """Run a step at a source. If a secondary source fails, the next pass leaves it out."""
         try:
             return await self._steps.at(node, step)

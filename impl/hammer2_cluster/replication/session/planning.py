@@ -7,7 +7,7 @@ can lead to a worse choice, or to a refusal, but loses no acknowledged write.
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
@@ -26,8 +26,6 @@ from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.replication.recovery import Master
 from hammer2_spec.transition_system import replaced
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
-
-Result = TypeVar("Result")
 
 
 class Plan(NamedTuple):
@@ -167,7 +165,7 @@ class Planner:
 
         return Replicas(read, Lenders(read, partial(self._disks, nodes), receipt_of))
 
-    async def _at(self, node: int, step: Callable[[Volume], Awaitable[Result]]) -> Result:
+    async def _at[Result](self, node: int, step: Callable[[Volume], Awaitable[Result]]) -> Result:
         """Run a step on a node's volume. Raises QuorumLostError if the node does not answer."""
         context = self._context
         async for _, answer in context.on.ask(context.root, lambda _: step(context.root_on(node).volume), slots=[node]):

@@ -2,11 +2,9 @@
 
 import math
 from collections.abc import Callable, Collection, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_cluster.core import host, timing
-
-Result = TypeVar("Result")
 
 _READS_KEPT: Final = 3
 """A device counts as slow only after so many slow reads in a row, so that one pause of the machine decides nothing."""
@@ -20,7 +18,7 @@ class ResponseTimes:
         self._latest = (0.0,) * _READS_KEPT
         self._measured_at = -math.inf
 
-    def measure(self, read: Callable[[], Result]) -> Result:
+    def measure[Result](self, read: Callable[[], Result]) -> Result:
         """Call a function that reads one block, and record its duration."""
         began = host.now()
         result = read()

@@ -252,7 +252,7 @@ async def used_bytes(device: Device, confirmed: int = NOTHING_CONFIRMED) -> int 
     """Return the bytes in use according to the freemap, or None if it is unreadable."""
     try:
         counts = await _counts(device, (await generations(device)).current(confirmed))
-    except (BadVolumeError, DeviceError):
+    except BadVolumeError, DeviceError:
         return None
     return UNIT_BYTES * (len(counts) - counts.count(0) - counts.count(RESERVED))
 

@@ -7,7 +7,7 @@ of a slow node may lead to the only good copy. Even then, a slow node's data is 
 
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.errors import DamagedError
@@ -18,8 +18,6 @@ from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.inode_data import FileId
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.vocabulary import BrefType
-
-Result = TypeVar("Result")
 
 
 class Vote(NamedTuple):
@@ -125,7 +123,7 @@ class VotedReader(NamedTuple):
     poll: Callable[[], None]
     """Called before each read of a block."""
 
-    def read(self, volumes: Mapping[int, Volume], look: Callable[[View], Result]) -> Result:
+    def read[Result](self, volumes: Mapping[int, Volume], look: Callable[[View], Result]) -> Result:
         """Call ``look`` with a view of the quick nodes and, if they are not enough, again with a view of all."""
         ranked = {node: volumes[node] for node in sorted(volumes, key=self.vote.rank)}
         replicas = Replicas.of(ranked, self.poll)

@@ -1,13 +1,11 @@
 """Check a caller's names and numbers, and refuse input that is too large before any work is done on it."""
 
 from collections.abc import Callable
-from typing import SupportsIndex, TypeVar
+from typing import SupportsIndex
 
 from hammer2_cluster.core.interruptions import ordinary
 from hammer2_cluster.replication.errors import ClusterError, StoreError
 from hammer2_cluster.storage.tree.inode_data import NAME_MAX
-
-Result = TypeVar("Result")
 
 
 def check_name_length(name: object, error: type[ClusterError]) -> None:
@@ -23,7 +21,7 @@ def check_integer(value: object, what: str) -> None:
         raise TypeError(f"{what} is an int, not {type(value).__name__}")
 
 
-def within_memory(work: Callable[[], Result], what: str, remedy: str) -> Result:
+def within_memory[Result](work: Callable[[], Result], what: str, remedy: str) -> Result:
     """Call a function that changes nothing. Raises StoreError if its result does not fit in memory."""
     try:
         return work()

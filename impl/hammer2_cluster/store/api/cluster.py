@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import Deadline, check_deadline
@@ -42,8 +42,6 @@ from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
 from hammer2_spec.vocabulary import MAXCLUSTER
 
-Result = TypeVar("Result")
-AnyName = TypeVar("AnyName", bound=Name)
 Progress = Callable[[list[NodeReport]], None]
 
 MAX_FILES: Final = 1000
@@ -131,7 +129,7 @@ class Cluster(Reader):
         self._shared.require_own()
         return Deadline.after(float(self._timeout if timeout is None else timeout))
 
-    def _with_quorum(self, attempt: Callable[[], Result]) -> Result:
+    def _with_quorum[Result](self, attempt: Callable[[], Result]) -> Result:
         """Call a function that runs a new operation. A cluster that waits calls it until there is a quorum."""
         if (wait := self._connection.quorum_wait) is None:
             return attempt()
@@ -142,7 +140,7 @@ class Cluster(Reader):
 
     # ---- reading
 
-    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+    def _read[Result](self, timeout: float | None, look: Callable[[View], Result]) -> Result:
         def attempt() -> Result:
             return Operation(self._shared).read(lambda _: self._connection.read(look))
 
@@ -205,7 +203,7 @@ class Cluster(Reader):
         """
         self._deadline(timeout).run(lambda: self._put({encoded(name): data}, progress))
 
-    def put_many(
+    def put_many[AnyName: Name](
         self,
         files: Mapping[AnyName, Content],
         *,
@@ -266,7 +264,9 @@ class Cluster(Reader):
         if self._auto_resync is not None and not self._shared.is_copying:
             self._auto_resync.after_write(blocks)
 
-    def _run(self, timeout: float | None, work: Callable[[Operation], Result], mode: Mode = Mode.USUAL) -> Result:
+    def _run[Result](
+        self, timeout: float | None, work: Callable[[Operation], Result], mode: Mode = Mode.USUAL
+    ) -> Result:
         def attempt() -> Result:
             return Operation(self._shared, mode).write(work)
 

@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import Final, Self, TypeVar
+from typing import Final, Self
 
 from hammer2_cluster.core.deadline import Deadline, check_deadline
 from hammer2_cluster.core.interruptions import is_interruption, ordinary
@@ -30,7 +30,6 @@ from hammer2_cluster.store.api.storage.addresses import NODE_FILE, remote_node
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
 from hammer2_cluster.store.network.pinned import PinnedNode
 
-Result = TypeVar("Result")
 Name = str | bytes
 """1 to 255 bytes without a zero byte. Text is stored as UTF-8."""
 
@@ -62,7 +61,7 @@ class Reader(ABC):
     """Files and snapshots. Reads raise NotFoundError or DamagedError, and never return damaged data."""
 
     @abstractmethod
-    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+    def _read[Result](self, timeout: float | None, look: Callable[[View], Result]) -> Result:
         """Call a function with the version to read."""
 
     @abstractmethod
@@ -246,12 +245,12 @@ class Rescue(Reader):
         """Return the labels of the snapshots that supply the files which the image's version lacks or cannot read."""
         return self._read(None, lambda view: [*map(decoded, view.kept_labels)] if isinstance(view, RescueView) else [])
 
-    def _read(self, timeout: float | None, look: Callable[[View], Result]) -> Result:
+    def _read[Result](self, timeout: float | None, look: Callable[[View], Result]) -> Result:
         check_timeout(timeout)
         deadline = Deadline.after(math.inf if timeout is None else float(timeout))
         return deadline.run(lambda: self._undisturbed(lambda: look(self._version)))
 
-    def _undisturbed(self, read: Callable[[], Result]) -> Result:
+    def _undisturbed[Result](self, read: Callable[[], Result]) -> Result:
         """Call a function that reads. Raises StoreError if it has missed a block for another reason than damage."""
         if not isinstance(node := self._device, PinnedNode):  # an image is locked
             return read()

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import Deadline
 from hammer2_cluster.replication.outbox import marks
@@ -15,8 +15,6 @@ from hammer2_cluster.store.api.client.soft_access import ConnectedMember, SoftOp
 from hammer2_cluster.store.api.content import Content, files_of
 from hammer2_cluster.store.api.reader import Name, Reader, decoded, encoded, sought
 from hammer2_cluster.store.api.storage.records import SeenFile
-
-Result = TypeVar("Result")
 
 
 class Conflict(NamedTuple):
@@ -69,7 +67,9 @@ class SoftMember(Reader):
     def close(self) -> None:
         """Do nothing. The images stay open until the cluster is closed."""
 
-    def _read(self, timeout: float | None, look: Callable[[SoftView], Result], *, is_urgent: bool = False) -> Result:
+    def _read[Result](
+        self, timeout: float | None, look: Callable[[SoftView], Result], *, is_urgent: bool = False
+    ) -> Result:
         def read() -> Result:
             operation = SoftOperation(self._shared, self.node, is_urgent=is_urgent)
             return operation.read(lambda turn: ConnectedMember(turn, self.node).read(look))

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -51,10 +51,9 @@ header_option = click.option(
     multiple=True,
     help="Read the tree of this copy of the volume header instead of the newest. Once, or once for each image.",
 )
-_T = TypeVar("_T")
 
 
-def _for_each(values: Sequence[_T], count: int, option: str, noun: str) -> list[_T | None]:
+def _for_each[T](values: Sequence[T], count: int, option: str, noun: str) -> list[T | None]:
     if len(values) not in {0, 1, count}:
         raise click.UsageError(f"expected {option} once, or once for each {noun} ({count}); got {len(values)}")
     return [*values] if len(values) == count else [values[0] if values else None] * count

@@ -3,14 +3,12 @@
 from collections.abc import Callable
 from functools import wraps
 from pathlib import Path
-from typing import ParamSpec
 
 import click
 
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_proofs.support.status import ExitStatus
 
-P = ParamSpec("P")
 UNITS = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}
 
 
@@ -30,7 +28,7 @@ class Size(click.ParamType[int]):
         return int(digits) * UNITS[text[len(digits) :]]
 
 
-def a_store_command(function: Callable[P, ExitStatus]) -> Callable[P, ExitStatus]:
+def a_store_command[**P](function: Callable[P, ExitStatus]) -> Callable[P, ExitStatus]:
     """End a refused command with one line and status 2, and one whose outcome is unknown with status 3."""
 
     @wraps(function)

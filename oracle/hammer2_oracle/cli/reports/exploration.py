@@ -9,7 +9,7 @@ the invariants may then hold vacuously. ``Stuck`` is a violation of liveness.
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -27,8 +27,6 @@ if TYPE_CHECKING:
 WIDE = 1000
 """The line width in a pipe, chosen so that no line wraps."""
 WITNESS = "A witness is a situation that the model must reach, so that no invariant holds vacuously."
-Name = TypeVar("Name")
-Way = TypeVar("Way")
 
 
 def listing() -> None:
@@ -112,7 +110,7 @@ def verdict(found: "Found", result: Mapping[str, Any], restrictions: Sequence[Re
     return "; ".join([passed, *map(str, restrictions)])
 
 
-def together(ways: Iterable[tuple[Name, Way]]) -> Iterator[tuple[list[Name], Way]]:
+def together[Name, Way](ways: Iterable[tuple[Name, Way]]) -> Iterator[tuple[list[Name], Way]]:
     """Yield each distinct trace with the names of all properties that it violates."""
     found: list[tuple[list[Name], Way]] = []
     for name, way in ways:

@@ -85,7 +85,7 @@ def _print_counts(screen: Screen, groups: Mapping[str, Sequence[Entry]]) -> None
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     screen.line()
     for row in rows:
-        screen.line("  ".join(map(str.ljust, row, widths)).rstrip(), "bold" if row is rows[0] else "")
+        screen.line("  ".join(map(str.ljust, row, widths, strict=True)).rstrip(), "bold" if row is rows[0] else "")
 
 
 def _print_list(screen: Screen, groups: Mapping[str, Sequence[Entry]]) -> None:

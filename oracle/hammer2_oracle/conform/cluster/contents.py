@@ -6,13 +6,13 @@ store, and ``NestedVersions`` is stricter.
 """
 
 from collections.abc import Iterator
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from hammer2_oracle.history import History, check_history
 
-Change: TypeAlias = tuple[str, str | None]
+type Change = tuple[str, str | None]
 """A file name and its new content, or None for a removal."""
-Files: TypeAlias = frozenset[tuple[str, str]]
+type Files = frozenset[tuple[str, str]]
 
 
 class Linearizable:

@@ -8,7 +8,7 @@ while it is shrunk.
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 import msgspec
 
@@ -33,7 +33,7 @@ from hammer2_oracle.conform.port.messages import (
     When,
 )
 
-Nodes: TypeAlias = list[Literal["master", "slave"]]
+type Nodes = list[Literal["master", "slave"]]
 
 
 def put(name: str, number: int, client: int = 0) -> Put:

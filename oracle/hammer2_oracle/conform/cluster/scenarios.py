@@ -9,7 +9,7 @@ only safety is checked.
 import math
 import time
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec import UnsetType
@@ -32,7 +32,7 @@ from hammer2_oracle.conform.port.messages import (
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.shrinking import shrink
 
-Reply: TypeAlias = StepResult | Skipped | Failed | ProtocolError
+type Reply = StepResult | Skipped | Failed | ProtocolError
 RETRY_SECONDS: Final = 0.002
 """The delay before the first retry of a step. It doubles up to one second."""
 
@@ -216,7 +216,7 @@ def drawn_scenario(judgement: ScenarioJudgement) -> Iterator[str]:
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for n, line in enumerate(table):
         mark = ">" if n == len(drawn) else " "
-        yield f"    {mark} {'  '.join(map(str.ljust, line, widths))}".rstrip()
+        yield f"    {mark} {'  '.join(map(str.ljust, line, widths, strict=True))}".rstrip()
     if breach is None:
         yield f"    {came_in_words(judgement.reply)}"
         return

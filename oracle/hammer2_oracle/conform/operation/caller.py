@@ -7,7 +7,7 @@ rule, and therefore goes on where the original breaks one.
 
 from collections.abc import Callable, Coroutine
 from random import Random
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from icontract import ViolationError
 
@@ -27,7 +27,6 @@ from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, TID_MAX, BrefType, ClusterFlag, Lookup, Modify, Resolve
 
-T = TypeVar("T")
 Operation = Callable[..., Any]
 
 FREE_KEYS: Final = (16, 2**32 + 16, 2**63 + 2**16 + 16)
@@ -38,7 +37,7 @@ class DeadEnd(Exception):
     """The caller cannot go on to the call that it wanted to make."""
 
 
-def needed(value: T | None) -> T:
+def needed[T](value: T | None) -> T:
     """Return a value without which the caller cannot go on."""
     if value is None:
         raise DeadEnd
@@ -76,7 +75,7 @@ class Caller:
         """Make a call that leads up to the tested one."""
         try:
             return self._run(self.model, operation, arguments)
-        except (Fatal, Misuse, ViolationError):
+        except Fatal, Misuse, ViolationError:
             raise DeadEnd from None
 
     def recorded(self, operation: Operation, *arguments: object) -> ModelledCase:
@@ -124,7 +123,7 @@ class Caller:
         """Return True with this probability."""
         return self.random.random() < probability
 
-    def one_of(self, *values: T) -> T:
+    def one_of[T](self, *values: T) -> T:
         """Choose a value."""
         return self.random.choice(values)
 

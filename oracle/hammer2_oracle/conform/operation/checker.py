@@ -8,7 +8,7 @@ import math
 import re
 from collections.abc import Iterator, Sequence
 from functools import partial
-from typing import Annotated, Any, Final, NamedTuple, TypeAlias, cast
+from typing import Annotated, Any, Final, NamedTuple, cast
 
 import msgspec
 from msgspec import UNSET, Meta, structs
@@ -44,7 +44,7 @@ from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.terminal.restrictions import Gap
 from hammer2_spec.original.semantics import Semantics
 
-OperationReply: TypeAlias = Done | Skipped | Failed | ProtocolError | Diverged
+type OperationReply = Done | Skipped | Failed | ProtocolError | Diverged
 
 
 class BrokenClause(Message):

@@ -7,7 +7,7 @@ as before. ``changes_in`` reduces both forms to the same record.
 from collections.abc import Iterable, Sequence
 from itertools import groupby
 from operator import itemgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from msgspec import UNSET, structs
 
@@ -16,8 +16,6 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import plain
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_spec.vocabulary import INODE_BYTES
-
-Item = TypeVar("Item")
 
 _ALLOCATING: Final = ("kmalloc", "inode_create")
 
@@ -49,7 +47,7 @@ def _marks_in(world: GivenWorld) -> dict[int, list[int]]:
     return {number: sorted({*(pfs.behind or ())}) for number, pfs in enumerate(world.pmps)}
 
 
-def _item(objects: Sequence[Item], number: int) -> Item | None:
+def _item[Item](objects: Sequence[Item], number: int) -> Item | None:
     return objects[number] if number < len(objects) else None
 
 

@@ -10,7 +10,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec import UNSET
@@ -82,10 +82,9 @@ class Failed(NamedTuple):
     reason: str
 
 
-Reply: TypeAlias = Answer | Skipped | Failed | ProtocolError
-Batch: TypeAlias = Sequence[Configuration]
-A = TypeVar("A", Answered, Recovering, Stepped, Voted)
-Below: TypeAlias = Callable[[AskedCall, ShownMarks], dict[str, Any]]
+type Reply = Answer | Skipped | Failed | ProtocolError
+type Batch = Sequence[Configuration]
+type Below = Callable[[AskedCall, ShownMarks], dict[str, Any]]
 """Returns the effects of a call on the chain layer. Raises Diverged for an unexpected call."""
 
 
@@ -186,7 +185,9 @@ class Examination:
     def _answered(self, number: int) -> Answered:
         return self._decoded(DECODER, [number])
 
-    def _decoded(self, decoder: msgspec.json.Decoder[A], numbers: Collection[int]) -> A:
+    def _decoded[A: (Answered, Recovering, Stepped, Voted)](
+        self, decoder: msgspec.json.Decoder[A], numbers: Collection[int]
+    ) -> A:
         line = self._implementation.receive()
         misbehaved = self._implementation.misbehaved
         try:
@@ -194,7 +195,7 @@ class Examination:
             key = key_twice(line)
         except msgspec.ValidationError as error:
             raise misbehaved(ProtocolErrorKind.WRONG_ANSWER, f"{error}: {shown(line)}") from None
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             raise misbehaved(ProtocolErrorKind.GARBLED, shown(line)) from None
         if key is not None:
             raise misbehaved(ProtocolErrorKind.KEY_TWICE, f"{key!r} in {shown(line)}")
@@ -223,7 +224,7 @@ class Examination:
                 ProtocolErrorKind.WRONG_ANSWER, f"{len(voted.result)} results for {counted(len(cases), 'case')}"
             )
         try:
-            return list(map(answers_of, cases, voted.result))
+            return list(map(answers_of, cases, voted.result, strict=True))
         except ValueError as error:
             return ProtocolError(ProtocolErrorKind.WRONG_ANSWER, str(error))
 

@@ -6,7 +6,7 @@ flight. Replies come in request order, except in the concurrent test.
 
 import functools
 import operator
-from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, TypeAlias, get_args
+from typing import TYPE_CHECKING, Annotated, Any, Final, Literal, get_args
 
 import msgspec
 from msgspec import UNSET, Meta, Struct, UnsetType
@@ -30,9 +30,9 @@ from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 PROTOCOL: Final = 1
 """The protocol version. Any other is rejected in the handshake."""
 
-Text: TypeAlias = Annotated[str, Meta(max_length=1_000)]
-Reason: TypeAlias = Annotated[str, Meta(pattern=r"\S", max_length=1_000)]
-Number: TypeAlias = Annotated[int, Meta(ge=0)]
+type Text = Annotated[str, Meta(max_length=1_000)]
+type Reason = Annotated[str, Meta(pattern=r"\S", max_length=1_000)]
+type Number = Annotated[int, Meta(ge=0)]
 
 
 class Message(Struct, omit_defaults=True, forbid_unknown_fields=True):
@@ -182,8 +182,8 @@ class RunScenario(Message):
     scenario: ScenarioQuestion
 
 
-Node: TypeAlias = Annotated[int, Meta(ge=0, lt=MAXCLUSTER)]
-When: TypeAlias = Annotated[
+type Node = Annotated[int, Meta(ge=0, lt=MAXCLUSTER)]
+type When = Annotated[
     Literal["now", "flush", "resync"],
     Meta(
         description="now: immediately; flush: when the node next has an unflushed change; "
@@ -193,7 +193,7 @@ When: TypeAlias = Annotated[
 
 
 MAX_CLIENTS: Final = 64
-Client: TypeAlias = Annotated[
+type Client = Annotated[
     int, Meta(ge=0, lt=MAX_CLIENTS, description="0; also 1 with the capability clients; any with concurrent")
 ]
 
@@ -276,8 +276,8 @@ class Resume(Message, tag_field="do", tag="resume"):
     node: Node
 
 
-Step: TypeAlias = Put | Remove | Get | Fail | Crash | Reconnect | Replace | Resync | Status
-NemesisStep: TypeAlias = Crash | Reconnect | Partition | Heal | Pause | Resume
+Step = Put | Remove | Get | Fail | Crash | Reconnect | Replace | Resync | Status
+NemesisStep = Crash | Reconnect | Partition | Heal | Pause | Resume
 """The faults and repairs of a concurrent test."""
 
 
@@ -297,8 +297,8 @@ class Stop(Message):
 # ---- replies
 
 
-Part: TypeAlias = Literal["resolve", "operations", "recovery", "scenarios", "check", "collect"]
-Capability: TypeAlias = Literal["clients", "replace", "concurrent", "partition", "pause", "growing_queues"]
+type Part = Literal["resolve", "operations", "recovery", "scenarios", "check", "collect"]
+type Capability = Literal["clients", "replace", "concurrent", "partition", "pause", "growing_queues"]
 
 
 class Introduction(Message):
@@ -407,15 +407,15 @@ class Delivered(Message, tag_field="f", tag="delivered"):
     ptr_ok: bool
 
 
-Notice: TypeAlias = Flushing | Returned | IoDone | Delivered
+Notice = Flushing | Returned | IoDone | Delivered
 """The messages that are sent like calls, and that no operation trace has."""
 if TYPE_CHECKING:
-    AskedCall: TypeAlias = records.AnyCall | Notice
+    AskedCall = records.AnyCall | Notice
 else:
     AskedCall = functools.reduce(operator.or_, ASKED.values()) | Notice
 
 
-ShownMarks: TypeAlias = dict[records.Id, records.Marks] | UnsetType
+type ShownMarks = dict[records.Id, records.Marks] | UnsetType
 
 
 class Answered(Message):
@@ -484,7 +484,7 @@ class Recovering(Message):
             raise ValueError("Expected `behind` if and only if there is a `call`")
 
 
-Ended: TypeAlias = Literal["acknowledged", "refused", "unknown", "done", "read", "shown"]
+type Ended = Literal["acknowledged", "refused", "unknown", "done", "read", "shown"]
 ENDINGS: Final[dict[type[Message], tuple[Ended, ...]]] = {
     ScenarioQuestion: ("done",),
     Put: ("acknowledged", "refused", "unknown"),

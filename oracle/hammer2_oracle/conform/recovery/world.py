@@ -1,7 +1,7 @@
 """Translate between the objects of the theorem's ``Nodes`` and the records of one request ``operation``."""
 
 from functools import lru_cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
@@ -16,14 +16,13 @@ from hammer2_plain.structures import Chain, Cluster, Item
 from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, MAXCLUSTER, ClusterFlag, Error
 
-T = TypeVar("T")
 REFERENCES: Final = 100
 """Those of each chain. ``Nodes`` does not count them, because the cases of the operations check them."""
 WITHOUT_EFFECT: Final = ("chain_ref", "chain_drop", "chain_setflush", "kfree", "kprintf", "tsleep", "adjreadcounter")
 _packed: Final = lru_cache(pack)
 
 
-def padded(values: list[T], filler: T) -> list[T]:
+def padded[T](values: list[T], filler: T) -> list[T]:
     """Fill a list up to the number of slots in a record."""
     return values + [filler] * (MAXCLUSTER - len(values))
 

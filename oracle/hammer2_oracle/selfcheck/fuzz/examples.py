@@ -82,7 +82,7 @@ def example_in(token: str) -> Example:
         layout = tuple[str, list[Step], Draws]
         machine, steps, draws = msgspec.convert(json.loads(shallow(decompressed(compressed))), layout)
         steps = [Step(rule, {name: _value(data) for name, data in arguments.items()}) for rule, arguments in steps]
-    except (ValueError, TypeError, msgspec.DecodeError):
+    except ValueError, TypeError, msgspec.DecodeError:
         raise NoExampleError from None
     if not steps:
         raise NoExampleError
@@ -113,7 +113,7 @@ def _has_type(value: object, expected: Any) -> bool:  # noqa: ANN401 - any annot
     if not parts or not isinstance(value, tuple | list):
         return True
     if kind is tuple and parts[-1] is not ...:
-        return len(value) == len(parts) and all(map(_has_type, value, parts))
+        return len(value) == len(parts) and all(map(_has_type, value, parts, strict=True))
     return all(_has_type(item, parts[0]) for item in value)
 
 

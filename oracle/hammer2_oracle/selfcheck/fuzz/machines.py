@@ -267,5 +267,5 @@ def _choices_in(blob: str) -> list[Any]:
         if (data := base64.b64decode(blob)).startswith(b"\1"):
             decompressed(data[1:])  # Hypothesis sets no limit
         return [*decode_failure(blob.encode())]
-    except (InvalidArgument, ValueError):
+    except InvalidArgument, ValueError:
         raise NoExampleError from None

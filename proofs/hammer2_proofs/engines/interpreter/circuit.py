@@ -4,13 +4,13 @@ import time
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import lru_cache, partial
-from typing import Final, TypeAlias
+from typing import Final
 
 import z3
 
 from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, Z3Options, search
 
-Condition: TypeAlias = int
+type Condition = int
 TRUE: Final[Condition] = 1
 FALSE: Final[Condition] = -1
 SIMPLIFYING_SECONDS: Final = 20

@@ -6,7 +6,7 @@ from dataclasses import fields
 from enum import Enum, EnumType
 from functools import partial
 from itertools import zip_longest
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, atom, both, either, implies, same
 from hammer2_proofs.engines.interpreter.classes import is_plain
@@ -40,7 +40,7 @@ from hammer2_proofs.engines.interpreter.values import (
     term_of,
 )
 
-Relation: TypeAlias = Callable[[Any, Any], Any]
+type Relation = Callable[[Any, Any], Any]
 """``operator.eq``, ``le``, ``lt`` or ``is_``."""
 
 FAMILIES: Final = ((tuple,), (bytes, bytearray), SETS, (list,), (dict,), NUMBERS, CONSTANT)
@@ -202,7 +202,7 @@ class Comparisons(Runs):
             return self._is_at_most(one, other)
         if Number in (type(one), type(other)):
             return both(self._is_at_most(one, other), self._is_at_most(other, one))
-        return both(*map(same, *aligned(one, other)))
+        return both(*map(same, *aligned(one, other), strict=True))
 
     def _is_at_most(self, one: Value, other: Value) -> Condition:
         """This is the only form of a comparison, so that z3 gets few atoms."""
@@ -222,7 +222,7 @@ class Comparisons(Runs):
                 return TRUE if mine is theirs else FALSE
             if isinstance(mine, tuple):
                 is_alike = type(mine) is type(theirs) and len(mine) == len(theirs)
-                return both(*map(self.is_identical, mine, theirs)) if is_alike else FALSE
+                return both(*map(self.is_identical, mine, theirs, strict=True)) if is_alike else FALSE
             return FALSE if is_object(mine) else self._compare(operator.eq, mine, theirs)
 
         return self.holds_of(of_leaves, one, other)

@@ -11,7 +11,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either, given
 from hammer2_proofs.engines.interpreter.classes import is_constant
@@ -33,7 +33,7 @@ from hammer2_proofs.engines.interpreter.values import (
     options,
 )
 
-Comprehension: TypeAlias = ast.ListComp | ast.SetComp | ast.DictComp | ast.GeneratorExp
+type Comprehension = ast.ListComp | ast.SetComp | ast.DictComp | ast.GeneratorExp
 
 BINARY: Final[dict[type, Callable[[Value, Value], Value]]] = {
     ast.Add: operator.add,

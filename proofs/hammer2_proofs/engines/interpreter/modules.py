@@ -11,7 +11,7 @@ from enum import EnumType
 from importlib.machinery import all_suffixes
 from pathlib import Path
 from types import ModuleType
-from typing import Final, NamedTuple, NoReturn, TypeAlias
+from typing import Final, NamedTuple, NoReturn
 
 from hammer2_proofs.engines.interpreter import limits
 from hammer2_proofs.engines.interpreter.limits import Refused
@@ -40,7 +40,7 @@ class Size(NamedTuple):
     items: int = 0
 
 
-Meaning: TypeAlias = "Size | str | Mapping[str, Meaning]"
+type Meaning = Size | str | Mapping[str, Meaning]
 """A constant, the full name of something from a library, or the names of a module or a class."""
 
 

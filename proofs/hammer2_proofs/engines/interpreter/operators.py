@@ -3,7 +3,7 @@
 import operator
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from hammer2_proofs.engines.interpreter import limits
 from hammer2_proofs.engines.interpreter.circuit import FALSE, Condition, atom, both, either, same
@@ -26,7 +26,7 @@ from hammer2_proofs.engines.interpreter.values import (
     term_of,
 )
 
-Operator: TypeAlias = Callable[[Any, Any], Any]
+type Operator = Callable[[Any, Any], Any]
 
 ON_BITS: Final[dict[Operator, Callable[[Condition, Condition], Condition]]] = {
     operator.or_: either,
@@ -47,7 +47,7 @@ class Operators(Containers):
         if function in ON_BITS and Word in kinds | other_kinds and bool not in kinds & other_kinds:
             cases = options(one), options(other)
             if all(isinstance(leaf, (int, Word)) for side in cases for _, leaf in side):
-                return Word([*map(ON_BITS[function], *aligned(*map(_as_word, cases)))])
+                return Word([*map(ON_BITS[function], *aligned(*map(_as_word, cases)), strict=True)])
         return self.each(partial(self._operate, function), one, other)
 
     def combine(self, function: Operator, one: Items, other: Items) -> Items:
@@ -186,4 +186,6 @@ def _as_word(cases: Items) -> Word:
     """Return a choice among words and constants as one word."""
     conditions = [when for when, _ in cases]
     columns = zip(*aligned(*[leaf for _, leaf in cases]), strict=True)
-    return Word([bits[0] if len({*bits}) == 1 else either(*map(both, conditions, bits)) for bits in columns])
+    return Word(
+        [bits[0] if len({*bits}) == 1 else either(*map(both, conditions, bits, strict=True)) for bits in columns]
+    )

@@ -61,7 +61,7 @@ def _compiled(file: str, text: bytes) -> tuple[ast.Module, list[CodeType]]:
             if level:
                 raise Refused(file, max(getattr(node, "lineno", 1) for node in level), too_deep)
             codes = [compile(text, file, "exec", dont_inherit=True)]
-    except (RecursionError, MemoryError):
+    except RecursionError, MemoryError:
         lengths = [*map(len, text.splitlines())]
         raise Refused(file, lengths.index(max(lengths)) + 1, too_deep) from None
     except (SyntaxError, ValueError) as error:

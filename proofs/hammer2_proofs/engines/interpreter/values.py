@@ -10,14 +10,14 @@ from enum import Enum
 from functools import reduce
 from itertools import pairwise
 from types import BuiltinFunctionType, FunctionType, ModuleType, NoneType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import z3
 
 from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, Model, both, either, parts, term
 
-Value: TypeAlias = Any
-Items: TypeAlias = list[tuple[Condition, Value]]
+type Value = Any
+type Items = list[tuple[Condition, Value]]
 """Values, each with the condition that it is there."""
 
 CONSTANT: Final = (int, str, bytes, NoneType, Enum, range)

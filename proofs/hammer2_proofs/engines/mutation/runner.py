@@ -3,12 +3,9 @@
 import os
 import sys
 from collections.abc import Callable, Iterable
-from typing import TypeVar
 
 from hammer2_proofs.support.isolation import Died
 from hammer2_proofs.support.progress import progress_display
-
-Result = TypeVar("Result")
 
 
 def cpu_seconds() -> float:
@@ -16,7 +13,7 @@ def cpu_seconds() -> float:
     return sum(os.times()[:4])
 
 
-def run_mutants(
+def run_mutants[Result](
     results: Iterable[Result], total: int, report: Callable[[Result], object] = lambda _: None
 ) -> list[Result]:
     """Collect and report lazily computed results. After Ctrl-C or the death of a worker, return the complete ones."""

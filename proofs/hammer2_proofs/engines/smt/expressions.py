@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import IntEnum
 from types import FunctionType
-from typing import NamedTuple, TypeAlias, TypeVar
+from typing import NamedTuple
 
 from hammer2_proofs.engines.smt import values
 from hammer2_proofs.engines.smt.source import Place, Source, is_constant
@@ -29,8 +29,6 @@ from hammer2_proofs.engines.smt.values import (
     disjunction,
     negation,
 )
-
-T = TypeVar("T")
 
 
 class Demanded(NamedTuple):
@@ -56,7 +54,7 @@ class Provided(NamedTuple):
     value: Value
 
 
-Names: TypeAlias = Mapping[str, Value | Partial | FunctionType]
+type Names = Mapping[str, Value | Partial | FunctionType]
 
 
 class Here(NamedTuple):
@@ -353,7 +351,7 @@ class Expressions:
             node, "not enumerate(tuple), range(constants), or zip(tuples, strict=True) of one length"
         )
 
-    def elements(
+    def elements[T](
         self,
         node: ast.GeneratorExp | ast.SetComp,
         here: Here,

@@ -16,7 +16,7 @@ import ast
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from types import FunctionType
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.engines.smt.expressions import BINARY, Demanded, Expressions, Here, Names, Partial, Provided
 from hammer2_proofs.engines.smt.source import Place, Refused, Source, class_with_own_operators, source_of
@@ -38,7 +38,7 @@ from hammer2_proofs.support.words import counted
 
 __all__ = ["Demanded", "Flow", "Lifter", "Place", "Refused", "loops"]
 
-Stand: TypeAlias = Callable[..., Value | Provided]
+type Stand = Callable[..., Value | Provided]
 """A stub: Python code that builds the value of a call instead of lifting the function."""
 DECLINED: Final[Any] = object()
 """A stub's result for arguments that it does not cover. The function is then lifted."""

@@ -21,16 +21,15 @@ from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cache, partial
 from threading import Event
-from typing import Any, Final, Literal, TypeAlias, TypeVar, get_args
+from typing import Any, Final, Literal, get_args
 
 import z3
 
 from hammer2_proofs.engines.smt.fragment import outside_fragment
 from hammer2_proofs.engines.smt.values import Truth, Value, concrete, negation
 
-Solver: TypeAlias = Literal["z3", "cvc5"]
+Solver = Literal["z3", "cvc5"]
 SOLVERS: Final[tuple[Solver, ...]] = get_args(Solver)
-_Answer = TypeVar("_Answer")
 
 TIMEOUT_SECONDS: Final = 900.0
 """CPU time for one query; the hardest takes about 10 s on an idle machine."""
@@ -53,15 +52,15 @@ POLL_SECONDS: Final = 0.05
 
 SCALARS: Final = (z3.Z3_BOOL_SORT, z3.Z3_INT_SORT)
 
-Z3Options: TypeAlias = tuple[tuple[str, int], ...]
+type Z3Options = tuple[tuple[str, int], ...]
 
 MOSTLY_BOOLEAN: Final[Z3Options] = (("relevancy", 0), ("arith.solver", 2), ("arith.propagation_mode", 0))
 """Search options for large Boolean goals over comparisons and counts. With quantifiers, they can make z3 give up."""
 
-Read: TypeAlias = Callable[[Value], Value]
+type Read = Callable[[Value], Value]
 """Returns the Python value of a lifted value in a counterexample."""
 
-Wanted: TypeAlias = Callable[[str], bool]
+type Wanted = Callable[[str], bool]
 """Selects obligations by name, so that the others need not be lifted."""
 
 
@@ -167,7 +166,7 @@ def _illustrated(obligation: Obligation, result: Result) -> Result:
     return result
 
 
-def _in_worker(query: Callable[[], _Answer]) -> _Answer:
+def _in_worker[Reply](query: Callable[[], Reply]) -> Reply:
     try:
         answer = WORKER.submit(copy_context().run, query)
         while not answer.done():
@@ -286,9 +285,9 @@ def _term(condition: Truth) -> z3.BoolRef:
     return z3.BoolVal(condition) if isinstance(condition, bool) else condition
 
 
-Found: TypeAlias = Callable[[z3.ExprRef], z3.ExprRef] | str | None
+type Found = Callable[[z3.ExprRef], z3.ExprRef] | str | None
 """A model as a function of terms, None for unsat, or the reason why the solver gave up."""
-Ask: TypeAlias = Callable[[Sequence[Truth], float], Found]
+type Ask = Callable[[Sequence[Truth], float], Found]
 
 
 def _ask(solver: Solver, conditions: Sequence[Truth], timeout: float, procedure: Ask | None = None) -> Found:

@@ -28,5 +28,5 @@ def has_shape(value: Value, example: Value) -> bool:
     if isinstance(example, tuple):
         if not isinstance(value, tuple) or type(value) is not type(example) or len(value) != len(example):
             return False
-        return all(map(has_shape, value, example))
+        return all(map(has_shape, value, example, strict=True))
     return is_truth(value) if is_truth(example) else is_number(example) and is_number(value)

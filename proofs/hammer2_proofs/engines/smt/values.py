@@ -14,12 +14,12 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import z3
 
-Truth: TypeAlias = bool | z3.BoolRef
-Number: TypeAlias = int | z3.ArithRef
+type Truth = bool | z3.BoolRef
+type Number = int | z3.ArithRef
 
 
 @dataclass(frozen=True, eq=False)
@@ -65,14 +65,14 @@ class Unbounded(ABC):
         """Return ``x if condition else y``, where this value is x or y."""
 
 
-Value: TypeAlias = Truth | Number | Bits | Optional | Members | Unbounded | tuple["Value", ...] | None
+type Value = Truth | Number | Bits | Optional | Members | Unbounded | tuple["Value", ...] | None
 
 MAX_SHIFT_BIT: Final = 6
 """The highest bit of a symbolic shift count, which allows shifts up to 127."""
 
 SHIFT_BELOW_0: Final = "a shift by less than 0"
 
-Demand: TypeAlias = Callable[[Truth, str], None]
+type Demand = Callable[[Truth, str], None]
 """``demand(condition, otherwise)`` records that CPython raises unless the condition holds."""
 
 

@@ -8,7 +8,7 @@ leaves the function unconfirmed, and any other refutes it.
 import inspect
 from collections.abc import Callable, Collection, Mapping
 from functools import wraps
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from crosshair import NoTracing
 
@@ -17,7 +17,7 @@ from hammer2_cluster.original.modifying import Edited
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
-Expected: TypeAlias = type[Exception] | None
+type Expected = type[Exception] | None
 
 
 class RaisedAsStated(Exception):

@@ -8,7 +8,7 @@ of the sets of repairs under which each property is proved.
 
 from collections.abc import Iterator
 from functools import cache, partial
-from typing import Any, TypeAlias
+from typing import Any
 
 import z3
 
@@ -24,7 +24,7 @@ from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
 from hammer2_spec.original.decision.properties import PROPERTIES, PairProperty
 from hammer2_spec.original.semantics import Semantics
 
-Instance: TypeAlias = tuple[int, Example]
+type Instance = tuple[int, Example]
 """The index of a property, and an input for it."""
 
 

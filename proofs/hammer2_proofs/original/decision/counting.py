@@ -48,16 +48,17 @@ def a_set_is_empty_or_has_an_element(elements: Sequence[Truth], size: Number) ->
 
 def a_part_is_no_larger(part: Sequence[Truth], size: Number, whole: Sequence[Truth], whole_size: Number) -> Truth:
     """A subset has at most as many elements."""
-    return implies(conjunction(*map(implies, part, whole)), size <= whole_size)
+    return implies(conjunction(*map(implies, part, whole, strict=True)), size <= whole_size)
 
 
 def large_parts_overlap(
     one: Sequence[Truth], size: Number, other: Sequence[Truth], other_size: Number, whole: Sequence[Truth]
 ) -> Truth:
     """Two subsets with more elements together than the whole have one in common."""
-    within = conjunction(*map(implies, one, whole), *map(implies, other, whole))
+    within = conjunction(*map(implies, one, whole, strict=True), *map(implies, other, whole, strict=True))
     return implies(
-        conjunction(within, size + other_size > count(list(whole))), disjunction(*map(conjunction, one, other))
+        conjunction(within, size + other_size > count(list(whole))),
+        disjunction(*map(conjunction, one, other, strict=True)),
     )
 
 

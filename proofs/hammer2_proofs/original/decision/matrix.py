@@ -16,7 +16,7 @@ import json
 import time
 from collections.abc import Callable, Collection, Iterator, Sequence
 from itertools import combinations
-from typing import Final, NamedTuple, NoReturn, TypeAlias
+from typing import Final, NamedTuple, NoReturn
 
 import click
 
@@ -44,7 +44,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 FEW: Final = 3
 """The largest size searched for an example that shows a repair to be needed."""
 
-Progress: TypeAlias = Callable[[str], None]
+type Progress = Callable[[str], None]
 
 
 def with_repairs(names: Collection[str]) -> Semantics:

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from hashlib import sha256
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import hammer2_cluster.original.resolve
 import hammer2_spec.original.decision.configuration
@@ -33,7 +33,7 @@ SOURCES: Final[tuple[ModuleType, ...]] = (
     hammer2_spec.vocabulary,
 )
 
-Row: TypeAlias = dict[str, Any]
+type Row = dict[str, Any]
 
 
 def digest() -> str:

@@ -15,7 +15,7 @@ of equal type, tid and error. Ghost state tracks the focused member.
 import ast
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from types import FunctionType
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 import z3
 
@@ -60,7 +60,7 @@ PRIORS: Final = tuple(Optional(z3.Bool("no_prior"), z3.Int(f"{name}.prior")) for
 """The previous focus in each of the two orders. It is the same member, at any index."""
 SAME_FIELDS: Final = ("outcome", "error", "flags")
 
-Function: TypeAlias = Callable[..., object]
+type Function = Callable[..., object]
 
 
 class Focused(NamedTuple):
@@ -308,7 +308,7 @@ def _require_verdicts(*results: object) -> None:
 
 def _are_alike_focuses(focuses: Sequence[Any], *alike_pairs: Sequence[Value]) -> Truth:
     """State that two focuses are both absent, or are one of the pairs that are known to be alike."""
-    return disjunction(*(conjunction(*map(equal, focuses, pair)) for pair in ((None, None), *alike_pairs)))
+    return disjunction(*(conjunction(*map(equal, focuses, pair, strict=True)) for pair in ((None, None), *alike_pairs)))
 
 
 def _entered(

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from enum import Enum, auto
 from functools import lru_cache
 from itertools import combinations
-from typing import Final, NamedTuple, TypeVar, cast
+from typing import Final, NamedTuple, cast
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Cluster
@@ -32,8 +32,6 @@ from hammer2_proofs.original.interleavings.subject import (
     majority_of,
 )
 from hammer2_spec.vocabulary import PfsType
-
-Checked = TypeVar("Checked")
 
 
 class Past(Enum):
@@ -453,7 +451,7 @@ def violation(name: str, reason: str) -> AssertionError:
     return error
 
 
-def require(invariant: Callable[[Checked], Iterator[str]], checked: Checked) -> None:
+def require[Checked](invariant: Callable[[Checked], Iterator[str]], checked: Checked) -> None:
     """Raise AssertionError if one invariant is violated."""
     for reason in invariant(checked):
         raise violation(invariant.__name__, reason)

@@ -6,6 +6,7 @@ them could take the write, allowing for one loss for each bad answer of the chai
 """
 
 from dataclasses import replace
+from typing import cast
 
 from hammer2_cluster.original import accessors, data, modifying, topology
 from hammer2_cluster.original.modifying import TABLE
@@ -259,7 +260,7 @@ class Client(Reader):
             self.demand(bool(cluster.ddflag) == inode, "The flag ddflag says whether the elements are inodes")
         self.check_resolved(parent, focus_slot)
         self.check_resolved(cluster, focus_slot)
-        return cluster
+        return cast("Cluster | None", cluster)
 
     def delete(self, parent: Cluster | None, cluster: Cluster, flags: int = Delete.NOSTATS) -> bool:
         """Check delete, and return whether it succeeded."""

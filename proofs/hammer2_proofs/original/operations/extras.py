@@ -34,7 +34,8 @@ WORLDS_WITH_CACHES: Final = {name: World((NodeSpec(), *caches), 1) for name, cac
 
 def _choices(nodes: int) -> Iterator[tuple[int | None, int | None]]:
     """Yield each preferred node with each node that is not intact. None is no such node."""
-    return product((None, *range(nodes)), repeat=2)
+    choices = (None, *range(nodes))
+    return product(choices, choices)
 
 
 def _narrow(client: Client, top: Cluster, prefer: int | None, damaged: int | None) -> list[int]:

@@ -21,7 +21,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Final
+from typing import Final, cast
 
 from hammer2_spec import vocabulary
 from hammer2_spec.original.semantics import Semantics
@@ -653,7 +653,7 @@ class Code:
             before = ast.dump(new)
             new = _EmptyListFolder(new).visit(_DeadCodeRemover(new, self._facts).visit(new))
             if ast.dump(new) == before:
-                return new
+                return cast("AnyFunction", new)
 
     def _learn(self) -> Facts:
         """Infer the next round's facts from the code that is left."""

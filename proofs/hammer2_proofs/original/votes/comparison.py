@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from random import Random
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from hammer2_proofs.original.votes.arguments import Decision, first_difference, recorded_decisions
 from hammer2_proofs.original.votes.description import described, described_result
@@ -20,8 +20,6 @@ from hammer2_proofs.support.shrinking import shrink
 from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES
 from hammer2_spec.original.votes.situation import Call, Result, Roster, Situation
 from hammer2_spec.original.votes.terms import is_counted, is_possible
-
-Item = TypeVar("Item")
 
 RUNS = 2_000
 OPERATION_OF = {call: name for name, calls in OPERATIONS.items() for call in calls}
@@ -128,5 +126,5 @@ def _smaller(run: Run) -> Iterator[Run]:
                 yield Run(smaller, marked)
 
 
-def _without(items: Sequence[Item], i: int) -> tuple[Item, ...]:
+def _without[Item](items: Sequence[Item], i: int) -> tuple[Item, ...]:
     return *items[:i], *items[i + 1 :]

@@ -7,7 +7,7 @@ from typing import Any, cast
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.membership import is_quorum_known
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
-from hammer2_cluster.original.runner import Answer, Step
+from hammer2_cluster.original.runner import Step
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Errand, Node
 from hammer2_cluster.runners.nodes import Gone, Nodes
@@ -207,7 +207,7 @@ class Client(FrontEnd):
 
     # ---- the runner
 
-    def ask(self, cluster: Cluster, step: Step[Answer], **options: Any) -> AsyncIterator[tuple[int, Answer]]:  # noqa: ANN401 - passed on unchanged
+    def ask[Answer](self, cluster: Cluster, step: Step[Answer], **options: Any) -> AsyncIterator[tuple[int, Answer]]:  # noqa: ANN401 - passed on unchanged
         """See ``Runner.ask``."""
         answers = super().ask(cluster, step, **options)
         self._has_asked = True

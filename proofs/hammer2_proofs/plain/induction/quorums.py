@@ -5,7 +5,7 @@ A set is one condition for each slot. The lemmas hold for any conditions, so add
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import combinations, product
-from typing import Any, TypeAlias
+from typing import Any
 
 from hammer2_proofs.engines.interpreter.circuit import Condition, both, either, implies
 from hammer2_proofs.engines.interpreter.interpreter import Interpreter
@@ -13,17 +13,17 @@ from hammer2_proofs.engines.interpreter.unknowns import Unknowns
 from hammer2_proofs.engines.interpreter.values import Value, at_least, kind_of
 from hammer2_proofs.plain.sequences import theorem
 
-Slots: TypeAlias = Sequence[Condition]
+type Slots = Sequence[Condition]
 
 
 def is_part(part: Slots, whole: Slots) -> Condition:
     """Return whether one set is a subset of another."""
-    return both(*map(implies, part, whole))
+    return both(*map(implies, part, whole, strict=True))
 
 
 def a_part_is_no_larger(part: Slots, whole: Slots) -> Condition:
     """Return the lemma by which a quorum stays one."""
-    return implies(is_part(part, whole), both(*map(implies, at_least(part), at_least(whole))))
+    return implies(is_part(part, whole), both(*map(implies, at_least(part), at_least(whole), strict=True)))
 
 
 def large_parts_meet(one: Slots, other: Slots, masters: Slots) -> Condition:
@@ -31,7 +31,7 @@ def large_parts_meet(one: Slots, other: Slots, masters: Slots) -> Condition:
     mine, theirs, all_sizes = at_least(one), at_least(other), at_least(masters)
     sizes = product(range(1, len(masters) + 1), repeat=2)
     fit = [implies(both(mine[i], theirs[j]), all_sizes[min(i + j, len(masters) + 1)]) for i, j in sizes]
-    are_apart = both(is_part(one, masters), is_part(other, masters), -either(*map(both, one, other)))
+    are_apart = both(is_part(one, masters), is_part(other, masters), -either(*map(both, one, other, strict=True)))
     return implies(are_apart, both(*fit))
 
 

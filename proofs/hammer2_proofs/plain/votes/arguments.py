@@ -268,4 +268,4 @@ class Arguments(Unknowns):
     def _wish_for_a_length(self, present: list[Condition]) -> None:
         """Wish that a list is as long as that of the roles."""
         roles = [when for when, _ in self.pfs.types.entries]
-        self._wishes[0].insert(0, both(*map(same, present, roles)))
+        self._wishes[0].insert(0, both(*map(same, present, roles, strict=False)))

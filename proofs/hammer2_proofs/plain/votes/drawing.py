@@ -79,7 +79,10 @@ def _nodes(pfs: Any, count: int) -> dict[str, list[str]]:
 def _table(rows: Mapping[str, list[str]]) -> list[str]:
     widths = [max(map(len, column)) + 2 for column in zip(*rows.values(), strict=True)]
     used = {label: cells for label, cells in rows.items() if any(cells)}
-    lines = [f"{label:{WIDTH}}{''.join(map(str.ljust, cells, widths))}".rstrip() for label, cells in used.items()]
+    lines = [
+        f"{label:{WIDTH}}{''.join(map(str.ljust, cells, widths, strict=True))}".rstrip()
+        for label, cells in used.items()
+    ]
     return lines or [row("slot", "none")]
 
 

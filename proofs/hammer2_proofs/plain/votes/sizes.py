@@ -31,11 +31,11 @@ def laws(new: Sized, others: Sequence[Sized], masters: Sized) -> Iterator[Condit
         yield implies(is_part, both(at_most, same(at_least, is_whole)))
         yield implies(is_whole, both(at_least, same(at_most, is_part)))
         are_large = both(_is_part(new, masters), _is_part(other, masters), atom(new.size + other.size > masters.size))
-        yield implies(are_large, either(*map(both, new.elements, other.elements)))
+        yield implies(are_large, either(*map(both, new.elements, other.elements, strict=True)))
 
 
 def _is_part(one: Sized, other: Sized) -> Condition:
-    return both(*map(implies, one.elements, other.elements))
+    return both(*map(implies, one.elements, other.elements, strict=True))
 
 
 def a_law_is_broken() -> Condition:

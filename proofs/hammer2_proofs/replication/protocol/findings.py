@@ -132,7 +132,8 @@ def problems_of(row: Mapping[str, Any]) -> Iterator[str]:
 
 def ways(row: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
     """Yield a row for each kind of liveness violation in a row, shortest first."""
-    for other in ({}, *row["also"]):
+    others: list[Mapping[str, Any]] = [{}, *row["also"]]
+    for other in others:
         yield {**row, **other, "also": []}
 
 

@@ -84,7 +84,7 @@ def mounts() -> Iterator[str]:
         states, (None, *range(4)), headers.BOTH, headers.BOTH, headers.BOTH
     ):
         arguments = {"unreadable": tuple(slot == bad for slot in range(4)), "adopt": adopt, "undo": undo}
-        if (disk := mounting_model.mount(Disk(slots), **arguments)) is None:  # type: ignore[arg-type]  # by name
+        if (disk := mounting_model.mount(Disk(slots), **arguments)) is None:
             continue
         faults = [] if is_writable else [Fault(Kind.WRITE_ERROR)]
         if bad is not None:

@@ -4,7 +4,7 @@ Every choice goes through one function, so that Hypothesis can draw and shrink i
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.store.stateful.rules.aiming import ACTIVITIES
 from hammer2_proofs.store.stateful.rules.faults import STRIKES
@@ -16,7 +16,6 @@ from hammer2_proofs.store.stateful.rules.tolerance import Damage
 from hammer2_proofs.store.stateful.simulator.contents import LIKENESSES, TWIN_OF_AA
 from hammer2_proofs.store.stateful.simulator.points import FLUSH, REQUESTS, Point
 
-Value = TypeVar("Value")
 Choose = Callable[[Sequence[Any]], Any]
 """Returns one of the values. The first is the simplest."""
 Step = tuple[str, tuple[object, ...]]
@@ -242,7 +241,7 @@ class Scene:
         self.faults: Final = _LOCAL_FAULTS + (_NETWORK_FAULTS if setup.layout != "local" else ())
         self.steps: Final[list[Step]] = []
 
-    def pick(self, values: Sequence[Value]) -> Value:
+    def pick[Value](self, values: Sequence[Value]) -> Value:
         """Return one of the values."""
         chosen: Value = self._choose(values)
         return chosen

@@ -46,7 +46,7 @@ def laws(counts: Sequence[Count]) -> Truth:
     """State that only an empty set has size 0, that a subset is no larger, and that a proper subset is smaller."""
     outside = [list(map(negation, counted.members)) for counted in counts]
     pairs = list(permutations(range(len(counts)), 2))
-    exceeds = {(a, b): disjunction(*map(conjunction, counts[a].members, outside[b])) for a, b in pairs}
+    exceeds = {(a, b): disjunction(*map(conjunction, counts[a].members, outside[b], strict=True)) for a, b in pairs}
     at_most = {(a, b): counts[a].size <= counts[b].size for a, b in pairs}
     return conjunction(
         *(

@@ -7,7 +7,7 @@ reordered cases too, which is why ``violated_by`` takes a function instead of an
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from hammer2_cluster.upstream import cluster_check, xop
 from hammer2_spec.upstream.vote import check, collect
@@ -16,8 +16,8 @@ from hammer2_spec.upstream.vote.calls import Call, Collected, Result, Run
 from hammer2_spec.upstream.vote.findings import findings_of
 from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
 
-Case: TypeAlias = Call | Run
-Answers: TypeAlias = Sequence[Result | Collected]
+type Case = Call | Run
+type Answers = Sequence[Result | Collected]
 """The one result of a call, or the answer to each collect of a run."""
 
 PROPERTIES: Final[dict[str, dict[str, Callable[..., bool]]]] = {

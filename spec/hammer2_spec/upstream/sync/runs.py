@@ -5,7 +5,7 @@ children. docs/reference/sync.md describes each event and log entry.
 """
 
 from collections.abc import Iterator
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from hammer2_spec.upstream.vote.constants import INODE, TOP
 
@@ -19,11 +19,11 @@ QUEUE: Final = 16
 DIRECT_CHILDREN: Final = 4
 """The number of children that an inode holds without an indirect block."""
 
-Path: TypeAlias = tuple[int, ...]
+type Path = tuple[int, ...]
 """The keys that lead from the root to a chain."""
-End: TypeAlias = Literal["done", "hang", "limit", "panic", "crash"]
+type End = Literal["done", "hang", "limit", "panic", "crash"]
 """A run ends normally, waits forever, reaches its limit of requests, fails an assertion, or follows a null pointer."""
-LogEntry: TypeAlias = tuple[str, *tuple[int, ...]]
+type LogEntry = tuple[str, *tuple[int, ...]]
 
 
 class Tree(NamedTuple):

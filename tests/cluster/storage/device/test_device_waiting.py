@@ -30,7 +30,7 @@ class Pause(NamedTuple):
 
 
 @coroutine
-def pause(ready: Callable[[], bool], why: str) -> Generator[Pause, None, None]:
+def pause(ready: Callable[[], bool], why: str) -> Generator[Pause]:
     while not ready():
         yield Pause(ready, why)
 

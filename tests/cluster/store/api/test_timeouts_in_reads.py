@@ -65,7 +65,7 @@ def test_the_call_ends_with_an_error_of_the_api_and_the_store_goes_on(call, orig
                 expire_at_a_new_place(patch, places)
                 try:
                     CALLS[call](cluster)
-                except (h2.TimedOutError, h2.UnknownOutcomeError):
+                except h2.TimedOutError, h2.UnknownOutcomeError:
                     timeouts += 1
             assert cluster.get(NAMES[2]) == b"small"
     assert timeouts >= 3

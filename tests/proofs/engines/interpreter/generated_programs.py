@@ -212,7 +212,7 @@ def compare_with_cpython(seed, folder, models=12):
             context = f"seed {seed}:\n{source.removeprefix(PRELUDE)}\n{arguments}\n{ending}"
             try:
                 expected = picture((module["program"](*arguments), arguments), {})
-            except (ArithmeticError, AssertionError, LookupError, TypeError, ValueError):
+            except ArithmeticError, AssertionError, LookupError, TypeError, ValueError:
                 expected = None
             found = None if ending else picture(concrete(results[0], model, {}), {})
             assert found == expected, f"{context}\n{found}\n{expected}"

@@ -47,7 +47,7 @@ IN_A_RUN = [
     (F + "return f(**{}) #", "**"),
     (F + "return n.__class__ #", "underscores"),
     (F + "return 0\n yield #", "Yield"),
-    (F + "try: #\n  pass\n finally:\n  return 0", "Try"),
+    (F + "try: #\n  pass\n finally:\n  pass\n return 0", "Try"),
     (F + "match slots:\n  case [_]: pass #", "MatchSequence"),
     (F + "return sum(range(1 << 32)) #", "items"),
     (F + "return [0] * 10**9 #", "items"),

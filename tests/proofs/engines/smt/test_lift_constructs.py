@@ -717,7 +717,7 @@ def test_lifted_construct_matches_cpython(name: str) -> None:
         undefined = any(concrete(d.when, evaluate) for d in lifter.demanded)
         try:
             expected = function(*point)
-        except (TypeError, IndexError, ValueError, UnboundLocalError, AttributeError):
+        except TypeError, IndexError, ValueError, UnboundLocalError, AttributeError:
             raised += 1
             assert undefined, f"{point}: CPython raises, nothing was demanded"
             continue

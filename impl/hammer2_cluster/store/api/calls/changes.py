@@ -74,7 +74,7 @@ def commit_group(connection: Connection, lock: FairLock, leader: Ticket) -> Sequ
     lock.gather(leader)
     try:
         files = _commit_files(connection, leader)
-    except (NoSpaceError, DamagedError):
+    except NoSpaceError, DamagedError:
         if not leader.followers:
             raise
         lock.disband(leader)

@@ -5,7 +5,7 @@ import os
 import sys
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_cluster.core import contracts, host, timing
 from hammer2_cluster.core.deadline import CURRENT, Deadline, Signal, always, never, wait_for
@@ -17,8 +17,6 @@ from hammer2_cluster.store.api.client.fair_lock import FairLock, Ticket
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.content import File
 from hammer2_cluster.store.network import views
-
-Result = TypeVar("Result")
 
 
 class SharedConnection:
@@ -123,7 +121,7 @@ class Operation(Turn):
         """Whether the operation may use the connection."""
         return self._shared.lock.holder is self.ticket
 
-    def read(self, work: Callable[["Operation"], Result]) -> Result:
+    def read[Result](self, work: Callable[["Operation"], Result]) -> Result:
         """Call a function that changes nothing, in this thread's turn. Raises ClusterError."""
 
         def perform() -> Result:
@@ -134,7 +132,7 @@ class Operation(Turn):
 
         return self._run(perform)
 
-    def write(self, work: Callable[["Operation"], Result]) -> Result:
+    def write[Result](self, work: Callable[["Operation"], Result]) -> Result:
         """Call a function that may change the store, in this thread's turn. Raises ClusterError."""
         self._require_writable()
 
@@ -159,7 +157,7 @@ class Operation(Turn):
         if self.connection.read_only:
             raise StoreError("the cluster was opened read-only")
 
-    def _run(self, perform: Callable[[], Result]) -> Result:
+    def _run[Result](self, perform: Callable[[], Result]) -> Result:
         """Perform the operation. However that ends, first discard a failed engine, and then give up the turn."""
         earlier = sys.exception()
         try:
@@ -168,14 +166,14 @@ class Operation(Turn):
             raise_hidden_interruption(error, earlier)
             raise
 
-    def _register_and_perform(self, perform: Callable[[], Result]) -> Result:
+    def _register_and_perform[Result](self, perform: Callable[[], Result]) -> Result:
         """Leave the turn after a result, or after the answer "not found" or "exists". Any other error keeps it."""
         self._shared.operations.append(self)  # first, so that close either waits for it or is seen
         if not self._shared.is_open:
             raise StoreError("the cluster is closed")
         try:
             result = perform()
-        except (NotFoundError, ExistsError):
+        except NotFoundError, ExistsError:
             self._confirm_answer()
             self.leave()
             raise

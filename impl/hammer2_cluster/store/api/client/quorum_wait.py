@@ -1,13 +1,11 @@
 """Wait for a lost quorum to return, as the original's modifying operations do in one management mode (L86-88)."""
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.deadline import wait_for
 from hammer2_cluster.replication.errors import NoQuorumError, StoreError, TimedOutError
-
-Result = TypeVar("Result")
 
 
 class VersionGoneError(NoQuorumError):
@@ -21,7 +19,7 @@ class QuorumWait:
         """Wait only until ``closing`` is set."""
         self._closing: Final = closing
 
-    def repeat(self, attempt: Callable[[], Result], prepare: Callable[[], None]) -> Result:
+    def repeat[Result](self, attempt: Callable[[], Result], prepare: Callable[[], None]) -> Result:
         """Call a function until it finds a quorum, and return its result.
 
         attempt: must have no effect if it raises NoQuorumError.

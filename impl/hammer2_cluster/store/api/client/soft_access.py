@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_cluster.core import host, timing
 from hammer2_cluster.core.waiting import at_once
@@ -25,8 +25,6 @@ from hammer2_cluster.store.api.client.long_work import Worked, await_queues, cat
 from hammer2_cluster.store.api.client.nodes import Mode
 from hammer2_cluster.store.api.client.operation import Operation, SharedConnection, Turn
 from hammer2_cluster.store.api.client.space import with_all_space
-
-Result = TypeVar("Result")
 
 
 class SoftOperation(Operation):
@@ -62,7 +60,7 @@ class ConnectedMember(Member):
             raise MemberError(with_name(f"node {self.node}", cause))
         return device
 
-    def _look(self, work: Callable[[Volume], Result]) -> Result:
+    def _look[Result](self, work: Callable[[Volume], Result]) -> Result:
         return work(at_once(flushed_volume(self._device(), self.node)))
 
     @contextmanager

@@ -101,7 +101,7 @@ def _certain(connection: Connection, node: int) -> Volume:
 def _has_lost_blocks(volume: Volume) -> bool:
     try:
         at_once(volume.freemap.load(volume.device, volume.header))
-    except (BadVolumeError, DeviceError):
+    except BadVolumeError, DeviceError:
         return True
     return at_once(is_damaged(volume, check_deadline))
 

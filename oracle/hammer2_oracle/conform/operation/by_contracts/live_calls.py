@@ -2,7 +2,7 @@
 
 from collections.abc import Coroutine, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 import msgspec
 from msgspec import UNSET, structs
@@ -35,13 +35,11 @@ from hammer2_spec.original.effects.entry import Call
 from hammer2_spec.original.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, INODE_BYTES, OFF_MASK_RADIX, ClusterFlag
 
-Thing = TypeVar("Thing")
-
 MAX_UUIDS: Final = 100
 """One byte stands for an id, and must differ from the bytes of the model's own ids."""
 
 
-def named(kind: str, objects: Sequence[Thing] | Mapping[int, Thing], number: int | None) -> Thing:
+def named[Thing](kind: str, objects: Sequence[Thing] | Mapping[int, Thing], number: int | None) -> Thing:
     """Return the object that a port names. Raise Broken."""
     if number is None or number not in (objects if isinstance(objects, Mapping) else range(len(objects))):
         raise broken(KNOWN_OBJECTS, f"the {kind}", "NULL" if number is None else f"number {number}", "one that exists")

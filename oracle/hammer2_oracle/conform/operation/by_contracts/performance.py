@@ -50,7 +50,7 @@ def _answer_of(rule: Rule, arguments: Iterable[object]) -> Holds | None:
     """A clause may assume the others, and then raises for a reply that breaks them. Return None in that case."""
     try:
         return cast(Holds, rule(*arguments))
-    except (AttributeError, LookupError, TypeError, ValueError):
+    except AttributeError, LookupError, TypeError, ValueError:
         return None
 
 

@@ -5,7 +5,7 @@ Each raises NoQuorumError if an operation reports an error. The caller must then
 
 from collections.abc import Callable, Collection
 from itertools import count
-from typing import Any
+from typing import Any, cast
 
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
@@ -141,10 +141,9 @@ def _directory_of(lock: reference.Lock) -> Cluster:
 
 
 def _look_up(lock: reference.Lock, parent: Cluster, key: int, last: int | None = None) -> Cluster | None:
-    entry: Cluster | None
     entry, _ = lock.call(operations.lookup, parent, 0, key, last or key, Lookup.ALWAYS)
     _expect_success(lock, parent.error, parent if entry is None else entry)
-    return entry
+    return cast("Cluster | None", entry)
 
 
 def _parent_of(lock: reference.Lock, child: Cluster) -> Cluster:

@@ -78,7 +78,7 @@ def read_entries(cluster: reference.ReferenceCluster, client: int, names: Iterab
                 data = lock.data
         except NotFoundError:
             data = None
-        except (NoQuorumError, WouldBlockError):
+        except NoQuorumError, WouldBlockError:
             return
         masters = _nodes_of(cluster, PfsType.MASTER, *NodeState)
         stored = [cluster.entries(master).get(name) for master in masters]

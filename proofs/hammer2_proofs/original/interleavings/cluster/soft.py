@@ -54,7 +54,7 @@ def merge(
         with cluster.lock_directory(client) as directory:
             before = _state_of(directory.entries())
             answers += [Answer(Reply.GRANTED, client, before.content, is_final=True), Answer(Reply.RELEASED, client)]
-    except (NoQuorumError, UnknownOutcomeError, WouldBlockError):
+    except NoQuorumError, UnknownOutcomeError, WouldBlockError:
         return [*answers, Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
     finally:
         for failing, phase in planned_failures.items():
@@ -65,9 +65,9 @@ def merge(
         conflicts = cluster.merge(node, client, halfway=halfway)
     except UnknownOutcomeError:
         return [*answers, Answer(Reply.MERGE_UNKNOWN, None, Merge(node, before), sound_masters=sound_masters)]
-    except (NoQuorumError, WouldBlockError):
+    except NoQuorumError, WouldBlockError:
         return [*answers, Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
-    except (StoreError, DamagedError):
+    except StoreError, DamagedError:
         if not is_down_or_faulted(cluster, node):
             raise
         return answers

@@ -2,9 +2,8 @@
 
 import inspect
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
-Result = TypeVar("Result")
 ITERATED: Final = ("leaks", "vote", "disk")
 """The machine iterates over the results of these methods, so they may be generators."""
 FINISHED_ON_RETURN: Final = ("lock", "lock_shared", "modify", "unlock", "rollback", "resync")
@@ -23,7 +22,7 @@ def require_plain(function: object, name: str) -> None:
         raise TypeError(f"{name} {REQUIREMENT}")
 
 
-def call_plain(function: Callable[..., Result], name: str, *arguments: object) -> Result:
+def call_plain[Result](function: Callable[..., Result], name: str, *arguments: object) -> Result:
     """Call a function. Raise TypeError if its result shows the mistake, which a wrapper hides until then."""
     __tracebackhide__ = True  # for pytest
     result = function(*arguments)

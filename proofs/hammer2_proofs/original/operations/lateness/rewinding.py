@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from enum import Enum, auto
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Chain, Cluster
@@ -18,8 +18,6 @@ from hammer2_proofs.original.operations.lateness.checkpoint import Checkpoint
 from hammer2_proofs.original.operations.lateness.comparison import SequentialRuns
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Rules, Schedule
 from hammer2_proofs.original.operations.lateness.sequential import Program
-
-Returned = TypeVar("Returned")
 
 
 class _Recording(Enum):
@@ -77,7 +75,7 @@ class RewindingRun(LateRun):
     def _saving(self) -> Iterator[None]:
         try:
             yield
-        except (TypeError, AttributeError, ValueError):  # an unknown type, an unset slot or an empty cell
+        except TypeError, AttributeError, ValueError:  # an unknown type, an unset slot or an empty cell
             self._past.recording = _Recording.IMPOSSIBLE
 
     def _begin_episode(self) -> None:
@@ -90,7 +88,7 @@ class RewindingRun(LateRun):
         deref(self._past.start).restore()
         self._begin_episode()
 
-    def _once(self, call: Callable[[], Returned]) -> Returned:
+    def _once[Returned](self, call: Callable[[], Returned]) -> Returned:
         """Make a call, unless an earlier run has made it before the start."""
         past = self._past
         result: Returned

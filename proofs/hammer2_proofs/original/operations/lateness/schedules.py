@@ -9,7 +9,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from enum import Flag, auto
 from itertools import combinations
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.original.operations.caller import EDIT, FAILED
 from hammer2_proofs.original.operations.chain_model import EDITED, Node
@@ -23,8 +23,6 @@ from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
-
-Choice = TypeVar("Choice")
 
 REDUCTIONS: Final = (
     "As many nodes are slow as a majority of the masters can spare, and the prompt ones answer in slot order.",
@@ -136,7 +134,7 @@ class PlannedSchedule:
         """Return whether the run has yet to leave the path of an earlier one."""
         return self._position < self._last_planned or (len(run.calls) <= self._plan.start and not self._is_varied)
 
-    def _pick(self, alternatives: Callable[[], Sequence[Choice]]) -> Choice | None:
+    def _pick[Choice](self, alternatives: Callable[[], Sequence[Choice]]) -> Choice | None:
         """Return the planned choice, or None for the usual one."""
         if not self._is_varied:
             return None

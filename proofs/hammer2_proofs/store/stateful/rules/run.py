@@ -7,7 +7,7 @@ that one program fits clusters of any size.
 
 from collections.abc import Callable
 from itertools import count
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_cluster.replication.errors import ClusterError, ExistsError, NotFoundError
 from hammer2_cluster.store.api.cluster import Cluster
@@ -17,8 +17,6 @@ from hammer2_proofs.store.stateful.rules.streams import StreamError
 from hammer2_proofs.store.stateful.rules.tolerance import Damage, Tolerance
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory, FaultKind
 from hammer2_proofs.store.stateful.simulator.world import Call, Interrupted, SourceFailed, World
-
-Result = TypeVar("Result")
 
 
 class Run:
@@ -57,7 +55,7 @@ class Run:
     def _client(self, number: int) -> int:
         return number % self.site.client_count
 
-    def _attempt(self, call: Call, cluster: Cluster, function: Callable[[], Result]) -> Result | ClusterError:
+    def _attempt[Result](self, call: Call, cluster: Cluster, function: Callable[[], Result]) -> Result | ClusterError:
         """In the thread of a call: return the result of a function or its error, once that has been checked."""
         call.left_out = frozenset(cluster.warnings)
         called_at = self.world.now  # the client may have been opening the store since the call began
@@ -68,7 +66,7 @@ class Run:
         call.left_out |= frozenset(cluster.warnings)
         return outcome
 
-    def _outcome_of(self, call: Call, function: Callable[[], Result]) -> Result | ClusterError:
+    def _outcome_of[Result](self, call: Call, function: Callable[[], Result]) -> Result | ClusterError:
         """Call a function with any Ctrl-C that a rule has planned, and return its result or its error."""
         thread = self.world.scheduler.running
         interrupts = call.process.interrupts

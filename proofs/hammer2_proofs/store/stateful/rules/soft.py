@@ -4,7 +4,7 @@ import math
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from hammer2_cluster.replication.errors import (
     ClusterError,
@@ -22,8 +22,6 @@ from hammer2_proofs.store.stateful.simulator.contents import SOFT, data_of
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.world import Call, Interrupted
 from hammer2_proofs.support.promises import Promise
-
-Result = TypeVar("Result")
 
 SOFT_NAMES: Final = (f"{SOFT}a", f"{SOFT}b")
 AVAILABLE: Final = Promise("a healthy soft master serves its calls without any master")
@@ -104,7 +102,9 @@ class SoftCalls(Run):
         if self.world.soft_node is not None:
             self.world.call(self._client(client), partial(perform, self.world.soft_node), wait=wait, timeout=timeout)
 
-    def _use(self, call: Call, cluster: Cluster, function: Callable[[SoftMember], Result]) -> Result | ClusterError:
+    def _use[Result](
+        self, call: Call, cluster: Cluster, function: Callable[[SoftMember], Result]
+    ) -> Result | ClusterError:
         """Call a function with the soft master, and check an error."""
         outcome = self._outcome_of(call, lambda: function(cluster.soft(self.world.nodes[-1])))
         if isinstance(outcome, ClusterError) and not isinstance(outcome, NotFoundError):

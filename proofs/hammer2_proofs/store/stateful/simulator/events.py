@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Callable
 from enum import Enum
 from functools import cached_property
-from typing import TYPE_CHECKING, Final, Generic, ParamSpec
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -24,7 +24,6 @@ from hammer2_proofs.store.stateful.simulator.scheduler import Scheduler
 if TYPE_CHECKING:
     from hammer2_proofs.store.stateful.simulator.drives import Drive
 
-Arguments = ParamSpec("Arguments")
 _REQUESTS: Final = msgspec.msgpack.Decoder(messages.Request)
 _REPLIES: Final = msgspec.msgpack.Decoder(messages.Reply)
 
@@ -89,7 +88,7 @@ class Exchange:
         return self.drive.changes != self._changes
 
 
-class Event(Generic[Arguments]):
+class Event[**Arguments]:
     """Calls its listeners outside the simulated machine, so that the store cannot catch their failures."""
 
     def __init__(self, scheduler: Scheduler) -> None:

@@ -8,15 +8,13 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
 from itertools import count
 from random import Random
-from typing import Final, ParamSpec
+from typing import Final
 
 from greenlet import getcurrent, greenlet
 
 from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import never
 from hammer2_proofs.support.promises import Violation
-
-Arguments = ParamSpec("Arguments")
 
 MAX_TURNS: Final = 300_000
 """Threads that take more turns within one wait of the simulation are in a livelock."""
@@ -97,7 +95,9 @@ class Scheduler:
         if self.preemption and self.running is not None and self.rng.random() < self.preemption:
             self.block(0)
 
-    def check(self, checker: Callable[Arguments, None], *given: Arguments.args, **named: Arguments.kwargs) -> None:
+    def check[**Arguments](
+        self, checker: Callable[Arguments, None], *given: Arguments.args, **named: Arguments.kwargs
+    ) -> None:
         """Call a checker outside the simulated machine. ``run`` raises its failure, so the store cannot catch it."""
         previous_host = host.substitute(_REAL_HOST)
         try:

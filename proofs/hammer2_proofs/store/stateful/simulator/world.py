@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from random import Random
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 from unittest.mock import patch
 
 from hammer2_cluster.core import host
@@ -28,8 +28,6 @@ from hammer2_proofs.store.stateful.simulator.process import Process
 from hammer2_proofs.store.stateful.simulator.thresholds import applied, draw_thresholds
 from hammer2_proofs.support.promises import require
 from hammer2_spec.vocabulary import PfsType
-
-Result = TypeVar("Result")
 
 _FIRST_ACTIONS_OF_A_WRITE: Final = (Action.BEGIN, Action.BEGIN_AGAIN, Action.BEGIN_REPLACEMENT)
 
@@ -238,7 +236,9 @@ class World:
             has_ended = self.wait(min(wait, LONGEST_SECONDS), lambda: call not in self.calls)
             require(has_ended or wait < LONGEST_SECONDS, f"a call never returns: {request and request[:3]}")
 
-    def command(self, client: int, function: Callable[[Call], Result], request: Change | None = None) -> Result | None:
+    def command[Result](
+        self, client: int, function: Callable[[Call], Result], request: Change | None = None
+    ) -> Result | None:
         """Call a function in a new process on a client's machine. Return None if the power fails."""
 
         def perform() -> Result:

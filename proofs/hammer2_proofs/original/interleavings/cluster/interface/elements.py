@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from itertools import count
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol, cast
 
 from hammer2_cluster.reference import FILE_NAME
 from hammer2_cluster.reference import operations as op
@@ -67,10 +67,9 @@ def make_block(
     lock: Caller, above: op.Cluster, key: int, keybits: int = 16, size: int = 1024, block_type: int = op.BrefType.DATA
 ) -> op.Cluster:
     """Create an element of zeros."""
-    new: op.Cluster
     error, new = lock.call(op.create, None, find(lock, above, key)[0], None, key, keybits, block_type, size, 0)
     expect(error, 0)
-    return new
+    return cast("op.Cluster", new)
 
 
 def make_inode(lock: Caller, above: op.Cluster, key: int, **fields: Any) -> op.Cluster:  # noqa: ANN401 - passed on to InodeData

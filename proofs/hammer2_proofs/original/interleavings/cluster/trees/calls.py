@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import Lock, NoQuorumError, operations
@@ -11,7 +11,6 @@ from hammer2_proofs.original.interleavings.cluster.trees.choices import parts_of
 from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT, Change, Draft, Element, Path
 from hammer2_proofs.original.interleavings.invariants import violation
 
-Result = TypeVar("Result")
 EQUALS_THE_MODEL: Final = "every_tree_equals_its_model"
 
 
@@ -53,7 +52,7 @@ class Caller:
         """Return a parent for a search."""
         return self.hold(self.lock.call(operations.lookup_init, self.sound(table), self.flags & Lookup.SHARED))
 
-    def search(self, table: Cluster, under: Callable[[Cluster], Result]) -> tuple[Cluster, Result]:
+    def search[Result](self, table: Cluster, under: Callable[[Cluster], Result]) -> tuple[Cluster, Result]:
         """Run a search under a new parent, and return both.
 
         Outside the PFS the focus decides alone, so its crash ends a search. The other nodes must then serve the next.

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from itertools import product
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from hammer2_cluster.reference import (
     FILE_NAME,
@@ -80,10 +80,9 @@ def _destroyed(lock: Lock) -> op.Cluster:
 
 
 def _destroyed_unread(lock: Lock) -> op.Cluster:
-    file: op.Cluster
     parent, file = find(lock, lock.cluster, FILE, op.Lookup.NODATA)
     expect(lock.call(op.delete, parent, file, op.Delete.PERMANENT), 0)
-    return file
+    return cast("op.Cluster", file)
 
 
 def _kept(lock: Lock, key: int) -> tuple[op.Cluster, Any]:
