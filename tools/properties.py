@@ -114,7 +114,6 @@ def pages() -> dict[Path, str]:
     rows = "".join(f"| `{row.name}` | {row.upstream} | {row.repaired} | {row.findings} |\n" for row in votes)
     counts: dict[str, object] = {
         r"\d+(?= properties\]\(docs/reference/properties)": len(PROPERTIES),
-        r"\d+(?= further properties\]\(docs/reference/properties)": len(votes_properties.PROPERTIES),
         r"[\d,]+(?=\srecorded\scalls)": f"{ORIGINAL_RECORDINGS:,}",
         r"\d+(?= defects\]\(docs/reference/findings/)": sum(not finding.corrects for finding in FINDINGS.values()),
     }

@@ -1,5 +1,6 @@
 """The commands print the output that the documents show."""
 
+import doctest
 import json
 import re
 import subprocess
@@ -46,19 +47,18 @@ def test_examples_print_the_documented_output(name: str, commands: int, tmp_path
 
 
 @pytest.mark.slow
-def test_the_readme_quotes_the_plain_port_and_the_refutation_of_its_edit(tmp_path, monkeypatch) -> None:
-    blocks = re.findall(r"(?s)```(?:sh|text|python)\n(.*?)```", (ROOT / "README.md").read_text())
-    vote, theorem, commands, refutation, rules = blocks
-    assert textwrap.indent(vote, "    ") in (ROOT / "impl/hammer2_plain/vote.py").read_text()
-    assert theorem in (ROOT / "impl/hammer2_plain/theorems.py").read_text()
-    assert textwrap.indent(rules, " " * 8) in (ROOT / "proofs/hammer2_proofs/plain/sequences/theorem.py").read_text()
+def test_the_readme_quotes_the_plain_port_and_what_its_commands_print(tmp_path, monkeypatch) -> None:
+    readme = (ROOT / "README.md").read_text()
+    [quoted] = re.findall(r"(?s)```python\n(.*?)```", readme)
+    assert textwrap.indent(quoted, " " * 8) in (ROOT / "impl/hammer2_plain/failures.py").read_text()
 
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
-    _activation, edit_and_proof = commands.split("\n", 1)
-    finished = subprocess.run(
-        ["/bin/sh", "-c", edit_and_proof], cwd=tmp_path, capture_output=True, text=True, check=False
-    )
-    assert (finished.returncode, finished.stdout[: len(refutation)]) == (1, refutation)
+    statuses = []
+    for command, output in re.findall(r"(?m)^\$ (.*)\n((?:[^$`].*\n)*)", readme):
+        finished = subprocess.run(["/bin/sh", "-c", command], cwd=tmp_path, capture_output=True, text=True, check=False)
+        assert doctest.OutputChecker().check_output(output, finished.stdout, doctest.ELLIPSIS), finished
+        statuses.append(finished.returncode)
+    assert statuses == [0, 0, 0, 1]
 
 
 def test_every_json_key_is_documented() -> None:
