@@ -34,6 +34,7 @@ plugins:
             inherited_members: true
             members_order: source
             merge_init_into_class: true
+            preload_modules: [hammer2_spec] # the operations export some of its names
             show_root_heading: true
             show_signature_annotations: true
             separate_signature: true

@@ -1,16 +1,13 @@
 """MkDocs hooks that build the site from pages written for a checkout.
 
 The navigation comes from docs/README.md. A link to a file outside docs/ gets a page of its own.
-Run as a script, this module writes the command reference and the tables of the API reference.
+Run as a script, this module writes the list of commands. The site has each command's whole help in its place.
 """
 
 import copy
-import inspect
 import os
 import re
-from collections.abc import Iterator
-from importlib import import_module
-from itertools import takewhile
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,18 +17,17 @@ from mkdocs.structure.files import File, Files, InclusionLevel
 from mkdocs.structure.pages import Page
 
 from hammer2_cluster.core.program import NAME
-from hammer2_cluster.reference.operations import OPERATIONS
 from hammer2_oracle.cli import main
 
 ROOT: Final = Path(__file__).resolve().parent.parent
 DOCS: Final = ROOT / "docs"
 LINK: Final = re.compile(r"(?<=\]\()(?!\w+://)[^)\s#]+(?=[#)])")
 COMMANDS_PAGE: Final = DOCS / "reference" / "commands.md"
-API_PAGE: Final = DOCS / "reference" / "api.md"
-API_SECTION: Final = re.compile(
-    r'(?:(?:\|.*\n)+\n)?(::: (\S+)\n +options:\n +members: \[([^]]*)\](?:\n +filters: \["(.*)"\])?)'
-)
-"""A mkdocstrings directive with its module, names and filter of methods, and the generated table before it."""
+COMMANDS_HEAD: Final = """# Commands
+
+`hammer2-cluster COMMAND --help` prints a command's arguments and options. The site that `make docs` builds has
+that help on this page. `make pages` writes the list.
+"""
 SOURCE: Final = "repository/"
 
 
@@ -86,19 +82,36 @@ def navigation() -> list[dict[str, Any]]:
     return top
 
 
-def command_reference(command: click.Command, context: click.Context) -> Iterator[str]:
-    """Yield a section with the help of a command, and one for each of its subcommands."""
-    depth = max(2, len(context.command_path.split()))
-    title = context.command_path.removeprefix(f"{NAME} ")
-    # Click keeps the spelling of --help from a command's first use, so that line would depend on earlier calls.
-    shown = copy.copy(command)
-    shown.add_help_option = False
-    yield f"{'#' * depth} {title}\n\n```text\n{shown.get_help(context)}\n```\n"
-    if isinstance(command, click.Group):
-        for name in command.list_commands(context):
-            below = command.get_command(context, name)
+def commands_below(context: click.Context) -> Iterator[click.Context]:
+    """Yield the context of a command, and those of its visible subcommands."""
+    yield context
+    if isinstance(group := context.command, click.Group):
+        for name in group.list_commands(context):
+            below = group.get_command(context, name)
             if below is not None and not below.hidden:
-                yield from command_reference(below, click.Context(below, context, name))
+                yield from commands_below(click.Context(below, context, name))
+
+
+def summary(context: click.Context) -> str:
+    """Return the line that describes a command in a list."""
+    return context.command.get_short_help_str(limit=200)
+
+
+def whole_help(context: click.Context) -> str:
+    """Return the help of a command as a code block."""
+    # Click keeps the spelling of --help from a command's first use, so that line would depend on earlier calls.
+    shown = copy.copy(context.command)
+    shown.add_help_option = False
+    return f"```text\n{shown.get_help(context)}\n```"
+
+
+def commands_page(describe: Callable[[click.Context], str] = summary) -> str:
+    """Return the command reference, with a section for each command."""
+    sections = [COMMANDS_HEAD]
+    for context in commands_below(click.Context(main, info_name=NAME, terminal_width=100, **main.context_settings)):
+        depth = max(2, len(context.command_path.split()))
+        sections.append(f"{'#' * depth} {context.command_path.removeprefix(f'{NAME} ')}\n\n{describe(context)}\n")
+    return "\n".join(sections)
 
 
 def on_config(config: MkDocsConfig) -> None:
@@ -113,9 +126,11 @@ def on_files(files: Files, config: MkDocsConfig) -> None:
 
 
 def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
-    """Point a page's links at the site's pages."""
+    """Point a page's links at the site's pages, and expand the list of commands."""
     here = page.file.src_uri
     source = ROOT / here.removeprefix(SOURCE) if here.startswith(SOURCE) else DOCS / here
+    if source == COMMANDS_PAGE:
+        return commands_page(whole_help)
     if not source.is_file():  # a listing has no links
         return markdown
     return LINK.sub(
@@ -123,70 +138,5 @@ def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
     )
 
 
-def commands_page() -> str:
-    """Return the command reference: the help of every command, with its options."""
-    context = click.Context(main, info_name=NAME, terminal_width=100, **main.context_settings)
-    head = "# Commands\n\n`make pages` writes this page from the output of `hammer2-cluster COMMAND --help`.\n"
-    return "\n".join([head, *command_reference(main, context)])
-
-
-def summary_of(value: object) -> str:
-    """Return the first line of the docstring of a class, function or property."""
-    return (value.__doc__ or "").partition("\n")[0].replace("``", "`").replace("|", "\\|")
-
-
-def shared_summary_of(value: object) -> str | None:
-    """Return the summary of the row that a constant or an operation shares with the others, or else None."""
-    if not (inspect.isclass(value) or inspect.isroutine(value)):
-        return "Constants."
-    return "See [their clauses](operations.md)." if value in OPERATIONS else None
-
-
-def methods_of(cls: type, pattern: str, described: set[type]) -> Iterator[tuple[str, object]]:
-    """Yield the methods and properties that pass a mkdocstrings filter, with those of bases that have no row."""
-    methods: dict[str, object] = {}
-    for base in takewhile(lambda base: base not in described, cls.__mro__):
-        if base.__module__.startswith("hammer2_"):
-            methods |= {name: getattr(cls, name) for name in [*vars(base)] if name[0] != "_" and name not in methods}
-    for name, member in methods.items():
-        is_shown = bool(re.search(pattern.removeprefix("!"), name)) != pattern.startswith("!")
-        if is_shown and (inspect.isfunction(member) or inspect.ismethod(member) or isinstance(member, property)):
-            yield name, member
-
-
-def api_rows(module_name: str, names: list[str], pattern: str, described: set[type]) -> Iterator[str]:
-    """Yield a table row for each name, and for each public method and property of a class not yet described.
-
-    The constants share one row. So do the 33 operations, which have a page of their own.
-    """
-    module = import_module(module_name)
-    shared: dict[str, list[str]] = {}
-    for name in names:
-        value = getattr(module, name)
-        if summary := shared_summary_of(value):
-            shared.setdefault(summary, []).append(f"`{name}`")
-            continue
-        yield f"| `{name}` | {summary_of(value)} |"
-        if inspect.isclass(value):
-            for method_name, method in methods_of(value, pattern, described):
-                yield f"| `{name}.{method_name}` | {summary_of(method)} |"
-            described.add(value)
-    for summary, group in shared.items():
-        yield f"| {', '.join(group)} | {summary} |"
-
-
-def api_page() -> str:
-    """Return the API reference, with a current table of names before each directive."""
-    described: set[type] = set()
-
-    def section(match: re.Match[str]) -> str:
-        directive, module_name, names, pattern = match.groups()
-        rows = api_rows(module_name, re.findall(r"\w+", names), pattern or "", described)
-        return "\n".join([f"| `{module_name}` | summary |", "|---|---|", *rows, "", directive])
-
-    return API_SECTION.sub(section, API_PAGE.read_text(encoding="utf-8"))
-
-
 if __name__ == "__main__":
-    API_PAGE.write_text(api_page(), encoding="utf-8")
     COMMANDS_PAGE.write_text(commands_page(), encoding="utf-8")

@@ -1,6 +1,7 @@
 """The documents: their links resolve, their examples run, and they build into a site."""
 
 import doctest
+import html
 import json
 import os
 import re
@@ -11,6 +12,7 @@ import textwrap
 import tomllib
 from pathlib import Path
 
+import click
 import pytest
 
 import manual
@@ -19,8 +21,9 @@ import properties
 import protocol_tables
 import timeouts
 from hammer2_cluster.core import timing
-from hammer2_oracle.cli import COMMANDS
+from hammer2_oracle.cli import COMMANDS, main
 from hammer2_spec.original.decision.properties import PROPERTIES
+from tests.project.test_public_api import LISTED
 from tests.support.paths import GUIDES, ROOT
 
 PATTERNS = ("*.md", "docs/**/*.md", "data/**/*.md", "examples/*/*.md")
@@ -105,8 +108,7 @@ def test_the_first_tutorial_shows_what_the_commands_print(tmp_path):
     check_shell_examples("docs/tutorial/first-steps.md", tmp_path)
 
 
-def test_the_api_and_command_references_are_current():
-    assert manual.API_PAGE.read_text() == manual.api_page(), "make pages"
+def test_the_list_of_commands_is_current():
     assert manual.COMMANDS_PAGE.read_text() == manual.commands_page(), "make pages"
 
 
@@ -177,4 +179,10 @@ def test_the_site_builds_strictly_and_its_search_covers_the_generated_reference(
     indexed = {entry["location"] for entry in json.loads((tmp_path / "search/search_index.json").read_text())["docs"]}
     assert {f"reference/commands/#{name}" for name in (*COMMANDS, "store-put")} <= indexed
     assert {"reference/api/#hammer2_cluster.Cluster.put", "reference/findings/F03/"} <= indexed
+    names = {f"reference/api/#{module}.{name}" for module, members in LISTED.items() for name in members}
+    assert names - indexed == set()
+    help_page = html.unescape(re.sub("<.*?>", "", (tmp_path / "reference/commands/index.html").read_text()))
+    for context in manual.commands_below(click.Context(main, info_name="hammer2-cluster")):
+        options = [each for each in context.command.params if isinstance(each, click.Option) and not each.hidden]
+        assert [name for option in options for name in option.opts if name not in help_page] == []
     assert "def resolve" in re.sub("<.*?>", "", (tmp_path / SOURCE_PAGE).read_text())
