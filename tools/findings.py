@@ -7,7 +7,8 @@ data/findings/effort.json. ``tools/needs.py`` computes which properties fail wit
 import json
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
 from pathlib import Path
 from resource import RUSAGE_CHILDREN, getrusage
 from typing import Any, Final
@@ -16,11 +17,13 @@ import click
 
 from hammer2_cluster.core.program import NAME
 from hammer2_oracle.findings import original, protocol
+from hammer2_oracle.findings.advice import index_of_step
 from hammer2_oracle.findings.catalogue import entries
-from hammer2_oracle.findings.entry import EFFORT, Entry, Evidence, efforts, needs
+from hammer2_oracle.findings.entry import EFFORT, Block, Entry, efforts
 from hammer2_oracle.findings.rendering import markdown
-from hammer2_oracle.findings.sections import findings_needed_by, links
+from hammer2_oracle.findings.sections import links
 from hammer2_oracle.operations.counterexamples import MAX_BAD
+from hammer2_proofs.engines.explorer.trace import titled
 from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_spec.original.decision.advice import GROUPS
 from hammer2_spec.original.findings import FINDINGS
@@ -29,9 +32,9 @@ ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
 HEAD: Final = """# Findings in the 2015 code
 
-Each page has the defect, its smallest counterexample and the repair. `hammer2-cluster findings F01` shows the same in
-a terminal, and quotes the broken claims. `make pages` writes these pages.
-Upstream has [its own list](../vote-findings.md).
+Each page has a defect, its repair and one counterexample. `hammer2-cluster findings F01` prints the whole finding: the
+text of the broken claims, the states of the counterexample, the other affected properties, and the commands that
+reproduce it. `make pages` writes these pages. Upstream has [its own list](../vote-findings.md).
 
 - **F** findings are defects in the code of [the original](../../explanation/trusted-base.md#the-original).
   There are {defects}. F48 and F50 are not among them, because they
@@ -39,30 +42,16 @@ Upstream has [its own list](../vote-findings.md).
 - **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
 
-The [glossary](../../glossary.md) explains HAMMER2's terms.
+Each finding was shown in the reference, and its repair was checked there. None was tried on the real code.
 [A plain port](../../../impl/hammer2_plain/README.md) has the repairs of all F findings, each marked by its number.
 
-## Evidence
-
-All of these findings have the same evidence:
-
-{evidence}
-
-The repairs of the F findings were checked in [this order](#the-order-in-the-reference).
-
 ## The findings
-
-The last two columns give the size of the counterexample that `findings --reproduce` finds, and the time that it takes.
-
-| finding | defect | claims | steps or slots | CPU-seconds |
-| --- | --- | --- | --- | --- |"""
+"""
 CORRECTIONS: Final = """
 ## Corrections of our own repairs
 
-The original does not have these defects, but a port with the repairs in the last column does, until it has these too.
-
-| finding | defect | claims | steps | CPU-seconds | corrects |
-| --- | --- | --- | --- | --- | --- |"""
+The original does not have these defects, but a port with the repairs in parentheses does, until it has these too.
+"""
 ORDER: Final = """
 ## The order in the reference
 
@@ -75,39 +64,15 @@ and on the fault-free runs of the operations.
 The steps of `resolve` cannot be split further. The last step gives `repaired`, under which every rule holds.
 It is not split, because a run of the operations
 stops at its first violation, which would hide a new one."""
-COMMON: Final = """
+SEARCHES: Final = """
 ## The searches
 
 - For a defect of `resolve`, z3 finds the smallest cluster that violates the property, and CPython confirms it.
 - For a defect of another operation, the search runs every test program on every initial cluster (world), with up to
-  {faults} faults or other unusual answers from the chain layer, smallest runs first. Its counterexample ends with a
-  command, which needs a clone; `hammer2-cluster findings` prints it with the path of the installed file.
-  {replay}
+  {faults} faults or other unusual answers from the chain layer, smallest runs first.
 - For F47 to F50, it runs one of [the sequences](../../explanation/across-calls.md#the-search) in their worlds.
-- For a P or V finding, the model checker searches all states breadth first.
-
-## Notation
-
-Each step in the trace of a P or V finding is an action, which is followed by the values that it changes.
-
-A trace that ends with `explore protocol` has [the actions of the protocol](../protocol-results.md#actions).
-{notation[protocol]}
-
-A trace that ends with `explore tree` has [the actions in the tree](../protocol-results.md#below-the-root).
-{notation[tree]}
-
-## The mechanisms of the comments
-
-The original's comments, read literally, describe only these mechanisms. The models of the V findings have no others.
-
-{mechanisms}
-
-## Properties
-
-This list has the properties of the protocol that need a repair, and the rules of the operations that need several.
-Each fails if the repair of any one of its findings is missing. `resolve` has [its own table](../properties.md).
-
-{properties}"""
+- For a P or V finding, the model checker searches all states breadth first. The trace has the actions of
+  [the protocol](../protocol-results.md#actions) or of [the tree](../protocol-results.md#below-the-root)."""
 TAIL: Final = """
 ## Suspicious code that is not a defect
 
@@ -135,53 +100,73 @@ def described() -> dict[str, Entry]:
     return entries(original.KIND, protocol.KIND)
 
 
-def property_items(meanings: dict[str, str]) -> Iterator[str]:
-    """Yield a list item for each property that has a description or needs several repairs."""
-    for name in dict.fromkeys(name for stored in needs().values() for name in stored["fail"]):
-        numbers = findings_needed_by(name)
-        if name in meanings or len(numbers) > 1:
-            yield f"- **{name.removesuffix('.')}** ({links(numbers)}). {meanings.get(name, '')}".rstrip()
+def actions(row: protocol.Row) -> Iterator[str]:
+    """Yield the lines of a protocol's counterexample, without the values that its actions change."""
+    over = {action.name: action.over for action in protocol_findings.model_of(row).actions}
+    for position, (name, index) in enumerate([*row["steps"], *row.get("cycle", ())]):
+        if position == len(row["steps"]):
+            yield "From there this cycle can repeat forever:"
+        yield titled(name, [*zip(over[name], index, strict=True)])
 
 
-def common_sections() -> str:
-    """Return the sections of the index that the findings' pages link to."""
-    stored = protocol_findings.load()
-    meanings: dict[str, str] = {}
-    for row in protocol.by_number(stored).values():
-        meanings |= protocol.invariant_meanings(row)
-    mechanisms = [item for row in protocol.violations(stored).values() for item in protocol.described_mechanisms(row)]
-    return COMMON.format(
-        faults=MAX_BAD,
-        replay=original.REPLAY,
-        notation=protocol.NOTATION,
-        mechanisms="\n".join(dict.fromkeys(mechanisms)),
-        properties="\n".join(property_items(meanings)),
+def counterexample(entry: Entry, sections: dict[str, Sequence[Block]]) -> Iterator[Block]:
+    """Yield the section on a finding's first counterexample, without the states of a run or a trace."""
+    blocks = next(
+        blocks
+        for title, blocks in sections.items()
+        if title.startswith("Counterexample") and any(isinstance(block, list) for block in blocks)
+    )
+    if row := protocol.by_number(protocol_findings.load()).get(entry.number):
+        yield from (f"## Counterexample ({row['situation']})", blocks[0], [*actions(row)])
+        return
+    yield "## Counterexample"
+    for block in blocks:
+        if isinstance(block, list):
+            yield [*takewhile(lambda line: not line.startswith(original.LAST_STEP), block)]
+        elif block != original.REPLAY:
+            yield block
+
+
+def page(entry: Entry) -> str:
+    """Return a finding's page: its defect, its repair and one counterexample."""
+    sections = dict(entry.sections())
+    repair = [*sections["Repair"]]
+    if entry.number in FINDINGS:
+        step = index_of_step(entry.repair, GROUPS) + 1
+        repair.append(f"Apply it only in [step {step}](README.md#the-order-in-the-reference).")
+    story, place = sections["Defect"]
+    return markdown(
+        [
+            f"# {entry.number}: {entry.title}",
+            story,
+            f"{place} It breaks [{', '.join(entry.claims)}](../claims.md).",
+            "## Repair",
+            *repair,
+            *counterexample(entry, sections),
+            f"`{NAME} findings {entry.number}` prints the rest.",
+        ]
     )
 
 
 def pages() -> dict[str, str]:
     """Return all pages by file name."""
     corrected = {number: finding.corrects for number, finding in FINDINGS.items() if finding.corrects}
-    index = [HEAD.format(evidence="\n".join(Evidence().items()), defects=len(FINDINGS) - len(corrected))]
+    index = [HEAD.format(defects=len(FINDINGS) - len(corrected))]
     corrections = [CORRECTIONS]
-    found = {}
     for number, entry in described().items():
-        size = efforts()[number]["size"]
-        seconds = efforts()[number]["cpu_seconds"]
-        row = f"| {links([number])} | {entry.title} | {', '.join(entry.claims)} | {size} | {seconds:.1f} |"
+        item = f"- {links([number])}: {entry.title}"
         if number in corrected:
-            corrections.append(f"{row} {links(corrected[number])} |")
+            corrections.append(f"{item} ({links(corrected[number])})")
         else:
-            index.append(row)
-        found[f"{number}.md"] = f"{markdown(entry)}\n[All findings, and their evidence](README.md#evidence)\n"
+            index.append(item)
     numbers = {entry.repair: number for number, entry in entries(original.KIND).items()}
     steps = (f"{i}. {links(sorted(numbers[repair] for repair in group))}" for i, group in enumerate(GROUPS, 1))
-    index += [*corrections, ORDER.format(steps="\n".join(steps)), common_sections(), TAIL]
-    return {"README.md": "\n".join(index) + "\n", **found}
+    index += [*corrections, ORDER.format(steps="\n".join(steps)), SEARCHES.format(faults=MAX_BAD), TAIL]
+    return {"README.md": "\n".join(index) + "\n"} | {f"{number}.md": page(each) for number, each in described().items()}
 
 
 def measured(number: str) -> dict[str, Any]:
-    """Run the command on a finding's page, and return its result and CPU time."""
+    """Repeat a finding's search, and return its result and CPU time."""
     command = [str(Path(sys.executable).with_name(NAME)), "findings", number, "--reproduce", "--json"]
     before = getrusage(RUSAGE_CHILDREN)
     found: dict[str, Any] = json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)["again"]

@@ -5,7 +5,7 @@ the shortest public recording that shows each finding.
 """
 
 import lzma
-import re
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
@@ -14,10 +14,11 @@ import msgspec
 
 import real_findings
 from hammer2_cluster.upstream.sync.thread import synchronize
+from hammer2_oracle.findings.entry import Entry
+from hammer2_oracle.findings.real.changes import CHANGES, MASTER_SET, SLAVE_SET
 from hammer2_oracle.findings.real.defects import DEFECTS
-from hammer2_oracle.findings.real.figures import filled
 from hammer2_oracle.findings.rendering import markdown
-from hammer2_oracle.findings.sync import semantics_after, step_of
+from hammer2_oracle.findings.sync import repair_text, semantics_after, step_of
 from hammer2_oracle.sync.examples import STORED, showing
 from hammer2_oracle.sync.records import decode, record_of
 from hammer2_oracle.terminal.words import listed
@@ -27,15 +28,17 @@ from hammer2_spec.upstream.sync.findings import FINDINGS, property_table
 from hammer2_spec.upstream.sync.repairs import applying
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "sync-findings.md"
+IN_A_SET: Final = SLAVE_SET | MASTER_SET
 HEAD: Final = """# Findings in the resynchronization thread
 
 This is the catalogue of defects. To decide what to change, read [Fix clustering](../how-to/fix-clustering.md).
 **A part of a tested set of changes can do harm**, so choose a whole set from that page.
+`hammer2-cluster findings S02` prints a whole finding: the trees and steps of its example, its evidence, and the results
+of its repair on the real code. `make pages` writes this page.
 
 ## Who is affected
 
-**An ordinary installation, with one node, lost no file in our tests.** They had one CPU and one caller, and the Linux
-port reports [other defects on one node](../how-to/fix-clustering.md#one-node).
+[An ordinary installation](../how-to/fix-clustering.md#one-node), with one node, never resynchronizes.
 These defects are in and around the thread that brings one member of a
 clustered PFS up to date. `hammer2_pfsalloc` starts it for every member except a lone master (`hammer2_vfsops.c`, lines
 569-591), so it runs as soon as a PFS has a second member. According to hammer2(8), these commands add a slave to the
@@ -51,27 +54,23 @@ Line numbers are those of `sys/vfs/hammer2` in DragonFly BSD f875a8eec7 (2020-07
 no file is named. There are three kinds of evidence:
 
 - *model*: a counterexample in the [reference](sync.md), which runs over a model of the chain layer, writes and flushes.
+  The repair was checked there.
 - *userland*: a run of [the whole filesystem's real code](real-code.md). R02 to R10 are *observed* findings, which have
   recorded outcomes and no counterexample. All R findings need only healthy nodes.
 - *kernel*: a report of the [Linux port](https://github.com/jdmanring/linux_hammer2). We ran no kernel ourselves.
 
-Unless a finding says otherwise, a counterexample shows it in the reference, and its repair was checked there.
-A finding or a repair was tried on the whole filesystem only if its section says so.
-
-Upstream's vote, which the thread relies on, has [its own findings](vote-findings.md).
+Upstream's vote, which the thread relies on, has [its own findings](vote-findings.md). Write their repairs from
+[the decision table](decision-table.md).
 
 A *tid* is a `modify_tid`. In each *pass*, the thread asks the other nodes about an inode, and stops if its own tid is
 the same. Otherwise it *scans* the children, changes its own to match the masters' vote, and takes the inode's tid last.
-
-| finding | defect | it takes | evidence |
-|---|---|---|---|"""
+"""
 ORDER: Final = """
-<a id="the-safe-order"></a><a id="the-steps-in-the-model"></a>
-
 ## The steps in the reference
 
-These *three patches* are not advice: on the real code, they left an exact replica of a mounted PFS in
-{mounted_patched} histories. All R findings remain after them, and so does S19's crash on a full disk.
+These *three patches* are not advice, because they
+[fail on the real code](real-code.md#a-master-with-slaves). All R findings remain after them,
+and so does S19's crash on a full disk.
 Pass a step's options to `check FILE` to compare your records with it.
 
 {steps}
@@ -80,8 +79,7 @@ In the reference, no step makes a property fail on an input where it held before
 [within bounds and on large random inputs](sync.md#verification); a panic counts as the worst result.
 
 The reference repairs {design} by a change of design. Without it, every group of the other patches makes some
-input worse, because the thread gets further and meets another defect. For example, with the vote repaired, a thread
-that used to hang goes on to copy files, and a flush then marks its half-copied node as up to date.
+input worse, because the thread gets further and meets another defect.
 
 `--semantics repaired` has all patches, and an idealized design in which writes wait for the end of each pass and leave
 stale nodes out. It shows that the properties can be met together, and is not advice.
@@ -90,7 +88,7 @@ PROPERTY_TABLE: Final = """## Properties
 
 *Explored* means that a property holds in the reference, [within the bounds](sync.md#verification).
 `hammer2-cluster findings S02 --json`
-has a run for each property that a finding violates. `make regenerate` writes this page.
+has a run for each property that a finding violates.
 
 | property | upstream | vote repaired | `repaired` | findings |
 |---|---|---|---|---|"""
@@ -101,22 +99,35 @@ def link(number: str) -> str:
     return real_findings.link(number, page="")
 
 
+def section(entry: Entry) -> Iterator[str]:
+    """Yield a finding's heading, its defect, and list items with one example and the repair."""
+    finding = FINDINGS.get(entry.number) or DEFECTS[entry.number]
+    yield f"## {entry.number}: {entry.title}"
+    yield f"{finding.place}. {finding.cause}"
+    yield f"- **It takes:** {finding.needs}."
+    yield f"- **Loss:** {finding.loss}"
+    yield f"- **Evidence:** {', '.join(entry.evidence().levels)}."
+    if entry.number in FINDINGS:
+        yield f"- **Example:** {FINDINGS[entry.number].example}"
+        yield repair_text(FINDINGS[entry.number])
+    else:
+        yield f"- **Observed:** {entry.evidence().userland}"
+        in_sets = [name for name, change in CHANGES.items() if change.finding == entry.number and name in IN_A_SET]
+        links = (f"[`{name}`](../how-to/fix-clustering.md#the-changes)" for name in in_sets)
+        yield f"- **Repair:** {', '.join(links)}."
+
+
 def page() -> str:
     """Return the text of the page."""
-    lines = [HEAD]
     entries = sorted(real_findings.FINDINGS.values(), key=lambda entry: entry.number[0])
-    for entry in entries:
-        needs = (FINDINGS.get(entry.number) or DEFECTS[entry.number]).needs
-        lines.append(f"| {link(entry.number)} | {entry.title} | {needs} | {', '.join(entry.evidence().levels)} |")
+    lines = [HEAD, *(markdown(section(entry)) for entry in entries)]
     steps = [
         f"{step}. The patch of {link(number)}: `--decision sync --semantics {semantics_after(step)}`"
         for number, finding in FINDINGS.items()
         if (step := step_of(finding))
     ]
     design = listed(sorted(number for number, finding in FINDINGS.items() if finding.needs_design))
-    lines.append("")
-    lines += ["#" + re.sub(r"(?m)^## .*\n\n", "", markdown(entry)) for entry in entries]
-    lines.append(filled(ORDER, steps="\n".join(steps), design=design).lstrip())
+    lines.append(ORDER.format(steps="\n".join(steps), design=design).lstrip())
     lines.append(PROPERTY_TABLE)
     lines += [f"| `{name}` | {' | '.join(cells)} |" for name, *cells in property_table()]
     return "\n".join(lines) + "\n"

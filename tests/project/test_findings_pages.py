@@ -65,10 +65,18 @@ def written(name):
         ("V01", protocol.mechanisms()["disable_on_disconnect"]),
     ],
 )
-def test_a_shared_paragraph_is_in_the_terminal_and_the_index_but_not_on_the_page(number, paragraph):
+def test_the_terminal_prints_the_paragraphs_that_a_page_leaves_out(number, paragraph):
     assert in_one_line(paragraph) in printed(number)
-    assert in_one_line(paragraph) in written("README")
     assert in_one_line(paragraph) not in written(number)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", ["F20", "P02"])
+def test_the_terminal_prints_the_affected_properties_and_the_search(number):
+    text = printed(number)
+    assert [name for name in stored_needs()[number]["fail"] if name.removesuffix(".") not in text] == []
+    assert efforts()[number]["seen"] in text
+    assert f"findings {number} --reproduce" in text
 
 
 @pytest.mark.parametrize(("rule", "detail"), [("It holds (C50).", ""), (CONTRACTS, "It holds (C50).")])

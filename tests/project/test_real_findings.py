@@ -64,9 +64,9 @@ def test_json_has_the_evidence(number, levels):
 
 
 def test_the_catalogue_of_the_vote_has_the_same_evidence():
-    for section in (ROOT / "docs/reference/vote-findings.md").read_text().split("\n### ")[1:]:
-        [line] = re.findall(r"\*\*Evidence:.*", section)
-        assert ("userland" in line) == bool(entries(vote.KIND)[section[:3]].evidence().userland)
+    [line] = re.findall(r".*\[the real code in userland\].*", (ROOT / "docs/reference/vote-findings.md").read_text())
+    shown = {number for number, entry in entries(vote.KIND).items() if entry.evidence().userland}
+    assert {*re.findall(r"Q\d\d", line)} == shown
 
 
 def test_an_observed_finding_needs_its_data_and_is_not_called_reproduced(monkeypatch):

@@ -1,7 +1,7 @@
 """The interface between the kinds of findings and their users: the command, the manual and ``verify``.
 
 Each of the modules ``original``, ``protocol``, ``vote``, ``sync`` and ``observed`` subclasses ``Entry`` and exports a
-``Kind``. An entry describes itself in ``Section`` records, so that the terminal and the manual share one text.
+``Kind``. An entry describes itself in ``Section`` records. The terminal prints all, and the manual a few.
 ``problems`` checks that the finding still holds, and ``search`` finds its counterexample from scratch.
 """
 
@@ -16,21 +16,13 @@ from hammer2_proofs.support.paths import DATA
 
 WIDTH: Final = 110
 EFFORT: Final = DATA / "findings" / "effort.json"
-"""For each finding that has a page: the result, the search space and the CPU time of its latest reproduction."""
+"""For each F, P and V finding: the result, the search space and the CPU time of its latest reproduction."""
 NEEDS: Final = EFFORT.with_name("needs.json")
 LEVELS: Final = ("model", "userland", "kernel")
 """The kinds of evidence, as Evidence names them."""
 
 
-class Shared(NamedTuple):
-    """A paragraph that the manual has in one place. A terminal shows one finding alone, and so prints it each time."""
-
-    text: str
-    on_page: str = ""
-    """What the finding's page has in its place, such as a link."""
-
-
-type Block = str | Shared | list[str]
+type Block = str | list[str]
 
 
 class Section(NamedTuple):
@@ -39,8 +31,6 @@ class Section(NamedTuple):
     title: str
     blocks: Sequence[Block]
     """A string is a paragraph in Markdown, or a list item if it starts with a dash. A list is preformatted lines."""
-    page_only: bool = False
-    """Left out in a terminal."""
 
 
 class Evidence(NamedTuple):
@@ -69,9 +59,8 @@ class Evidence(NamedTuple):
         return [*items, f"- **The repair:** {self.repair}"]
 
     def section(self) -> Section:
-        """Describe the evidence. A page has only the items that differ from the defaults."""
-        usual = Evidence().items()
-        return Section("Evidence", [Shared(item) if item in usual else item for item in self.items()])
+        """Describe the evidence."""
+        return Section("Evidence", self.items())
 
 
 class Again(NamedTuple):

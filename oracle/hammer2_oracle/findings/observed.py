@@ -14,7 +14,7 @@ import click
 
 from hammer2_cluster.decisions import SYNC
 from hammer2_oracle.findings.advice import ONLY_IN_A_SET
-from hammer2_oracle.findings.entry import Again, Entry, Evidence, Kind, Section, Shared
+from hammer2_oracle.findings.entry import Again, Entry, Evidence, Kind, Section
 from hammer2_oracle.findings.real.changes import CHANGES
 from hammer2_oracle.findings.real.defects import DEFECTS, Defect
 from hammer2_oracle.findings.real.figures import FIGURES, filled
@@ -45,8 +45,8 @@ class _Observed(Entry):
         yield Section("Defect", [f"{defect.place}. {defect.cause}"])
         yield Section("Recorded outcomes", [self.drawing()])
         changes = [f"- **Change `{name}`** ({change.place}): {change.edit}" for name, change in self.changes.items()]
-        needs = Shared(f"- **It takes:** {defect.needs}.")
-        yield Section("Assessment", [needs, f"- **Loss:** {defect.loss}", *changes, Shared(ONLY_IN_A_SET)])
+        needs = f"- **It takes:** {defect.needs}."
+        yield Section("Assessment", [needs, f"- **Loss:** {defect.loss}", *changes, ONLY_IN_A_SET])
         yield self.evidence().section()
 
     def drawing(self) -> list[str]:

@@ -15,8 +15,8 @@ from typing import Any, Final, NamedTuple
 import click
 
 from hammer2_cluster.core.program import from_here, pasted, python
-from hammer2_oracle.findings.advice import index_of_step, when_to_apply
-from hammer2_oracle.findings.entry import WIDTH, Again, Block, Entry, Kind, Section, Shared, efforts
+from hammer2_oracle.findings.advice import when_to_apply
+from hammer2_oracle.findings.entry import WIDTH, Again, Block, Entry, Kind, Section, efforts
 from hammer2_oracle.findings.sections import affected_properties, introduction, links, reproduction
 from hammer2_oracle.operations.counterexamples import MAX_BAD, cases_for, evidence, extent_of
 from hammer2_oracle.operations.kind import STORED, decode, draw_before
@@ -46,6 +46,9 @@ PROPERTY_OF_THE_TITLE: Final = {
     "majority_tid": "an_added_master_takes_nothing_away",
 }
 """The property to show for a repair whose simplest counterexample is only a side effect on MSYNCED."""
+
+LAST_STEP: Final = "last step"
+"""The label of the line at which the drawing of a run turns to its state."""
 
 REPLAY: Final = (
     "The command replays the recorded run. With the repair switched on in `--semantics`, it shows any call or state "
@@ -150,7 +153,7 @@ def stored_trace(repair: str) -> list[str]:
                 *textwrap.wrap(
                     f"violates   {efforts()[trace.id.split()[0]]['breaks']}", WIDTH, subsequent_indent=" " * 11
                 ),
-                f"last step  {steps[last]}, outcome {outcome}; before it:",
+                f"{LAST_STEP}  {steps[last]}, outcome {outcome}; before it:",
                 *(f"    {line}" for line in draw_before(trace, last)),
                 f"$ sed -n {number}p {file} | {pasted('check', '--semantics', _without(repair), '-')}",
             ]
@@ -191,11 +194,10 @@ class _Original(Entry):
 
     def sections(self) -> Iterator[Section]:
         yield from introduction(self.finding, f"repair `{self.repair}`")
-        step = f"[step {index_of_step(self.repair, GROUPS) + 1}](README.md#the-order-in-the-reference)"
-        order = Shared(when_to_apply(self.repair, GROUPS), f"Apply it only in {step}.")
         corrections = [number for number, other in FINDINGS.items() if self.number in other.corrects]
         needed = [f"This repair has a defect of its own, which {links(corrections)} corrects."] if corrections else []
-        yield Section("Repair", [self.finding.mended, *needed, order])
+        yield Section("Repair", [self.finding.mended, *needed])
+        yield Section("Order", [when_to_apply(self.repair, GROUPS)])
 
     def as_json(self) -> dict[str, Any]:
         return {"decision": self.decision, "finding": _as_json(self.number, self.finding, current_matrix())}
@@ -225,7 +227,7 @@ class _InResolve(_Original):
         yield Section("Affected properties", [refuted, *items])
         without = f"Without this repair (`{_without(self.repair)}`), resolve"
         yield Section("Counterexample without this repair", _example(without, broken[0]))
-        yield reproduction(self.number, f"prove --semantics {_without(self.repair)} {broken[0].prop.name}")
+        yield reproduction(self.number, "prove", "--semantics", _without(self.repair), broken[0].prop.name)
 
     def drawing(self) -> list[str]:
         stored = current_matrix()
@@ -249,16 +251,13 @@ def _example(subject: str, shown: Shown) -> list[Block]:
 class _InAnOperation(_Original):
     def sections(self) -> Iterator[Section]:
         yield from super().sections()
-        yield Section("Counterexample without this repair", self.counterexample())
+        yield from self.counterexamples()
         yield from affected_properties(self.number)
         yield reproduction(self.number)
 
-    def counterexample(self) -> list[Block]:
-        return [
-            f"The smallest run found that fails without this repair (`{_without(self.repair)}`):",
-            stored_trace(self.repair),
-            Shared(REPLAY),
-        ]
+    def counterexamples(self) -> Iterator[Section]:
+        lead = f"The smallest run found that fails under `{_without(self.repair)}`:"
+        yield Section("Counterexample without this repair", [lead, stored_trace(self.repair), REPLAY])
 
     def drawing(self) -> list[str]:
         return stored_trace(self.repair)
@@ -276,21 +275,20 @@ class _InAnOperation(_Original):
 class _LostQuorum(_InAnOperation):
     """F21, whose smallest run has one master, and so cannot show a write that fails on most nodes."""
 
-    def counterexample(self) -> list[Block]:
-        return [
-            "Two of three masters fail while a client holds the lock, and the client then calls `modify`:",
-            self.drawing(),
-            (
-                "The program prints 0, which means success, although only one master was modified. With "
-                "`repaired,-rechecked_write` it also prints 0, and no master is modified. With `repaired` it "
-                "prints 3, which is the error INCOMPLETE."
-            ),
-            (
-                "The same defect in `resize` already shows on a single master. In the next run, the member has another "
-                "parent than the given one. So it is not resized, but the call reports success."
-            ),
-            *super().counterexample(),
-        ]
+    def counterexamples(self) -> Iterator[Section]:
+        lead = "Two of three masters fail while a client holds the lock, and the client then calls `modify`:"
+        result = (
+            "The program prints 0, which means success, although only one master was modified. With "
+            "`repaired,-rechecked_write` it also prints 0, and no master is modified. With `repaired` it "
+            "prints 3, which is the error INCOMPLETE."
+        )
+        yield Section("Counterexample in the original", [lead, self.drawing(), result])
+        resize = (
+            "The same defect in `resize` already shows on a single master. In the next run, the member has another "
+            "parent than the given one. So it is not resized, but the call reports success."
+        )
+        for title, blocks in super().counterexamples():
+            yield Section(title, [resize, *blocks])
 
     def drawing(self) -> list[str]:
         return [*LOST_QUORUM]
@@ -299,14 +297,15 @@ class _LostQuorum(_InAnOperation):
 class _MissedWrite(_InAnOperation):
     """F47, which also shows without a fault, and after a refused write."""
 
-    def counterexample(self) -> list[Block]:
-        return [
-            *super().counterexample(),
+    def counterexamples(self) -> Iterator[Section]:
+        yield from super().counterexamples()
+        others: list[Block] = [
             "Without any fault, a slave delivers the element that a rename has replaced:",
             self._first_failure("replace"),
             "After a refused write, a block that was never filled is read:",
             self._first_failure("edit"),
         ]
+        yield Section("Other counterexamples", others)
 
     def _first_failure(self, step: str) -> list[str]:
         every = sequences.Bounds(1, MAX_BAD, (step,), ("a slave and a master",)).cases()

@@ -14,7 +14,7 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.core.program import program, python
-from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section, Shared
+from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section
 from hammer2_oracle.findings.sections import affected_properties, findings_needed_by, introduction, links, reproduction
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.replication.protocol import findings as protocol_findings
@@ -101,11 +101,6 @@ def _shortest(found: list[dict[str, Any]], number: str) -> Row:
 def mechanisms() -> dict[str, str]:
     """Return the description of each mechanism of the protocol and tree models."""
     return {**TREE_WHY, **DESCRIPTIONS}
-
-
-def described_mechanisms(row: Row) -> list[str]:
-    """Return a list item for each mechanism of a row's model that the original's comments describe."""
-    return [f"- {mechanisms()[name]} (`{name}`)" for name in mechanisms_of_the_original(row)]
 
 
 def drawn(row: Row) -> Iterator[str]:
@@ -202,14 +197,13 @@ class _InTheProtocol(Entry):
         if isinstance(self.finding, Finding):
             yield Section("Repair", [self.finding.mended])
         else:
-            lead = Shared(
-                "The comments, read literally, describe only these:",
-                "The model has only [the mechanisms of the comments](README.md#the-mechanisms-of-the-comments).",
-            )
-            yield Section("Mechanisms", [lead, *map(Shared, described_mechanisms(row))])
-            yield self._needed_repairs()
+            lead = "The comments, read literally, describe only these:"
+            items = [f"- {mechanisms()[name]} (`{name}`)" for name in mechanisms_of_the_original(row)]
+            yield Section("Mechanisms", [lead, *items])
+            yield from self._needed_repairs()
         yield self._notation()
-        meaning = invariant_meanings(row)[row["sentence"].rpartition(": ")[2]]
+        meanings = invariant_meanings(row)
+        meaning = meanings[row["sentence"].rpartition(": ")[2]]
         yield Section(
             f"Counterexample ({row['situation']})",
             [
@@ -217,28 +211,24 @@ class _InTheProtocol(Entry):
                 [*drawn(row), f"$ {shlex.join(command(row))}"],
             ],
         )
-        yield from affected_properties(self.number)
+        yield from affected_properties(self.number, meanings)
         yield reproduction(self.number)
 
-    def _needed_repairs(self) -> Section:
+    def _needed_repairs(self) -> Iterator[Section]:
         needed = {number: PROTOCOL_FINDINGS[number] for number in findings_needed_by(self.row["sentence"])}
         enough = " or ".join(links([number]) for number, finding in needed.items() if closes(self.row, finding.repair))
-        text = "With all repairs, this invariant holds in every explored state. It needs each one below."
-        items = []
-        for number, finding in needed.items():
-            link = f"- {links([number])} `{finding.repair}`"
-            items.append(Shared(f"{link}: {finding.mended}", link))
-        return Section("Repair", [text + (enough and f" The trace below is prevented by {enough}."), *items])
+        text = f"This invariant holds in every explored state with all repairs. It needs {links(needed)}."
+        yield Section("Repair", [text + (enough and f" The trace below is prevented by {enough}.")])
+        items = [f"- {number} `{finding.repair}`: {finding.mended}" for number, finding in needed.items()]
+        yield Section("Needed mechanisms", items)
 
     def _notation(self) -> Section:
         actions = {action.name: action for action in protocol_findings.model_of(self.row).actions}
         ways = protocol_findings.ways({"also": [], **self.row})
         used = dict.fromkeys(name for way in ways for name, _ in (*way["steps"], *way.get("cycle", ())))
         items = [f"- `{name}`: {sentence_of(actions[name].step)}" for name in used]
-        lead = Shared(
-            "In the repaired protocol, these actions mean:", "[The index](README.md#notation) explains the trace below."
-        )
-        return Section("Notation", [lead, *map(Shared, items), Shared(NOTATION[self.row["model"]])])
+        lead = "In the repaired protocol, these actions mean:"
+        return Section("Notation", [lead, *items, NOTATION[self.row["model"]]])
 
     def drawing(self) -> list[str]:
         return [*drawn(self.row)]
