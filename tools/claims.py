@@ -20,7 +20,7 @@ HEAD: Final = """# Claims
 A claim is a promise in the comments of [the original](../explanation/trusted-base.md#the-original), whose lines are
 given in parentheses. `hammer2-cluster claims --verbose` shows the latest results. `make pages` writes this page.
 Unless a claim names other code, [the operations](operations.md) implement it, and so do
-[`ReferenceCluster`](reference-cluster.md) and the store. The page of each finding names its repair.
+[`ReferenceCluster`](reference-cluster.md) and the store.
 A part that the original leaves undefined, or that is implemented differently, is marked in bold.
 
 `hammer2-cluster claims C34` lists the checks of one claim, and the mutants that each has killed.

@@ -79,9 +79,10 @@ def introduction(operation: Callable[..., Any], shared: dict[Group, str]) -> str
     if numbers := [number for number, finding in FINDINGS.items() if lines_in(finding.lines) & lines_in(lines)]:
         sentences.append(f"*Findings:* {', '.join(f'[{number}](findings/{number}.md)' for number in numbers)}.")
     sentences += permissions(FRAMES.get(name, Frame()))
-    own_groups = [title for group, title in shared.items() if name in group]
-    links = [f"[{title.lower()}](#{title.lower().replace(' ', '-')})" for title in own_groups]
-    return "\n".join([*sentences, f"*Shared clauses:* {', '.join(links)}."])
+    own_groups = [title for group, title in shared.items() if name in group and group != NAMES]
+    if links := [f"[{title.lower()}](#{title.lower().replace(' ', '-')})" for title in own_groups]:
+        sentences.append(f"*Shared clauses:* {', '.join(links)}.")
+    return "\n".join(sentences)
 
 
 def assumptions() -> list[str]:

@@ -1,7 +1,7 @@
-"""Write the tables of actions, mechanisms and rejected variants in docs/reference/protocol-results.md.
+"""Write the tables of actions and rejected variants in docs/reference/protocol-results.md.
 
-The rows and their results come from the models and the stored explorations. The last column of the two tables of
-results is a comment, which is edited in the page and kept.
+The rows and their results come from the models and the stored explorations. The last column of the table of
+variants is a comment, which is edited in the page and kept.
 """
 
 import re
@@ -12,8 +12,6 @@ from typing import Any, Final
 
 from hammer2_proofs.replication.protocol.findings import HOLDS, load
 from hammer2_spec.replication.protocol import model, tree_model
-from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
-from hammer2_spec.replication.protocol.state import MECHANISMS
 from hammer2_spec.transition_system import Action
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "protocol-results.md"
@@ -46,23 +44,7 @@ def result_cells(runs: list[Run], without: list[str], instead: list[str]) -> Cel
         for run in runs
         if run["without"] == without and run["instead"] == instead
     }
-    one_client = results.get("one client", "")
-    if with_full_nodes := results.get("nodes run out of space"):
-        one_client += f"; {with_full_nodes} with full nodes"
-    two_clients = results.get("two clients", "")
-    in_partition = results.get("two clients in a partition", two_clients)
-    if in_partition != two_clients:
-        two_clients += f"; {in_partition} in a partition"
-    return [one_client, two_clients]
-
-
-def mechanism_rows(runs: list[Run]) -> Iterator[Cells]:
-    """Yield the results without each mechanism, starting with those that have a finding."""
-    links = {finding.repair: f"[{number}](findings/{number}.md)" for number, finding in PROTOCOL_FINDINGS.items()}
-    needed = [name for name in links if name in MECHANISMS]
-    redundant = [name for name in MECHANISMS if name not in links]
-    for name in needed + redundant:
-        yield [links.get(name, ""), switches([name]), *result_cells(runs, [name], [])]
+    return [results.get("one client", ""), results.get("two clients", "")]
 
 
 def variant_rows(runs: list[Run]) -> Iterator[Cells]:
@@ -99,7 +81,6 @@ def page() -> str:
     text = PAGE.read_text(encoding="utf-8")
     text = with_table(text, "| action |", action_rows(model))
     text = with_table(text, "| action in the tree |", action_rows(tree_model))
-    text = with_table(text, "| finding | without | one client |", with_comments(text, mechanism_rows(runs)))
     return with_table(text, "| instead of | variant |", with_comments(text, variant_rows(runs)))
 
 
