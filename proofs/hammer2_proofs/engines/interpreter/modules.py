@@ -171,6 +171,8 @@ class _Check:
                 for statement in body:
                     self._statement(statement, inner, str(base))
                 self._bind(node, names, name, inner.maps[0])
+            case ast.TypeAlias():
+                self.refuse(node, "the type statement; assign the alias instead")
             case _:
                 self.refuse(node, f"a statement that runs at the import: {ast.unparse(node).splitlines()[0][:60]}")
 
