@@ -20,7 +20,8 @@ class _NamedTuple(NamedTuple):
 
 
 def _special_names(kind: type) -> set[str]:
-    return {name for name in vars(kind) if name.startswith("__")} - {"__slotnames__"}  # pickle and copy leave that
+    caches = {"__slotnames__", "__annotations_cache__"}  # they appear at the first pickling, or reading of annotations
+    return {name for name in vars(kind) if name.startswith("__")} - caches
 
 
 GENERATED: Final = ("__eq__", "__hash__", "__setattr__")

@@ -20,6 +20,7 @@ from types import CodeType
 from typing import Final, NamedTuple
 
 from hammer2_proofs.engines.mutation.pieces import replace_piece
+from hammer2_proofs.engines.smt.source import codes_in
 
 _SERIAL_NUMBERS: Final = count(1)
 
@@ -132,9 +133,7 @@ def compiled(text: str, qualified_name: str) -> CodeType:
     file = f"<injected bug {next(_SERIAL_NUMBERS)} in {qualified_name}>"
     linecache.cache[file] = (len(text), None, text.splitlines(keepends=True), file)
     code = compile(text, file, "exec", dont_inherit=True)
-    for name in qualified_name.split("."):
-        code = next(inner for inner in code.co_consts if isinstance(inner, CodeType) and inner.co_name == name)
-    return code
+    return next(inner for inner in codes_in(code) if inner.co_qualname == qualified_name)
 
 
 @contextmanager

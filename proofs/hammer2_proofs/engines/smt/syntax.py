@@ -11,7 +11,9 @@ from typing import Final
 from hammer2_proofs.support.syntax_fields import Fields, unhandled
 
 TRANSLATED: Final[Fields] = {
-    ast.FunctionDef: ("name", "args", "body", "returns", "decorator_list"),  # read_source checks the decorators
+    # read_source checks the decorators. A body that uses a type parameter is a closure, and is refused as one.
+    ast.FunctionDef: ("name", "type_params", "args", "body", "returns", "decorator_list"),
+    ast.TypeVar: ("name", "bound"),
     ast.arguments: ("args",),
     ast.arg: ("arg", "annotation"),
     # Statements

@@ -263,7 +263,7 @@ def option(request):
     if request.param == "seed":
         return "--seed=1"
     with pytest.raises(AssertionError) as caught:
-        run_state_machine_as_test(Counter, settings=settings(machines.SETTINGS, print_blob=True, derandomize=True))
+        run_state_machine_as_test(Counter, settings=settings(machines.SETTINGS, print_blob=True))
     return "--replay=" + re.search(r"b'(.*)'", caught.value.__notes__[-1])[1]
 
 

@@ -22,7 +22,7 @@ def search(design):
 
 
 def under_hypothesis(design):
-    limits = settings(database=None, derandomize=True, max_examples=20, phases=[Phase.generate, Phase.shrink])
+    limits = settings(database=None, max_examples=20, phases=[Phase.generate, Phase.shrink])
     run_state_machine_as_test(lambda: ImplementationMachine(design), settings=limits)
 
 
