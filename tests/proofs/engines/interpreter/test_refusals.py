@@ -99,6 +99,11 @@ AT_THE_IMPORT = [
 ]
 
 
+def test_a_named_tuple_is_still_made_after_its_annotations_were_read(tmp_path):
+    text = "class Tid(NamedTuple):\n n: int\nTid.__annotations__\n" + F + "Tid(n)"
+    assert first_ending(tmp_path / "module.py", HEAD + text) is None
+
+
 def marked_line(text):
     [line] = [number for number, each in enumerate(text.splitlines(), 1) if each.endswith("#")]
     return line

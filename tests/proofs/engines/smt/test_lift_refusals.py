@@ -241,6 +241,7 @@ WRAPPER = "import functools\ndef d(g):\n    @functools.wraps(g)\n    def h(n): r
         ("def f(n): return f(n)", "recursion: f calls itself"),
         ("def g(n): return f(n)\ndef f(n): return g(n)", "recursion"),
         ("def g(n):\n    global ONE\n    ONE = 2\n    return n\ndef f(n): return ONE", "bound 2 times"),
+        ("K = 1\ndef f[K](n): return n + K", "a closure"),
         ("def outer(k):\n    def f(n): return n + k\n    return f\nf = outer(1)", "a closure"),
         ("async def f(n): return n", "not made by a def statement"),
         ("f = lambda n: n", "not made by a def statement"),
