@@ -11,6 +11,7 @@ from typing import Final, cast
 
 import click
 
+from hammer2_cluster.core.program import from_here, quoted
 from hammer2_proofs import plain
 
 PACKAGE: Final = "hammer2_plain"
@@ -35,6 +36,12 @@ def package_in(folder: Path) -> Path:
     else:
         cause = f"has no package {PACKAGE}"
     raise click.ClickException(f"{folder} {cause}; write a new copy with: hammer2-cluster harness plain FOLDER")
+
+
+def how_to_run_on(folder: Path) -> str:
+    """Return the advice for a printed program, which would otherwise import the installed port, and pass."""
+    home = quoted(from_here(str(package_in(folder).parent)))
+    return f"The program imports this copy if you run it with PYTHONPATH={home}"
 
 
 class _FromSource(SourceFileLoader):

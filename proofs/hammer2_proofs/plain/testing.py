@@ -19,8 +19,8 @@ from unittest.mock import patch
 
 import click
 
-from hammer2_cluster.core.program import from_here, pasted, quoted
-from hammer2_proofs.plain.copies import Unfit, importing, package_in
+from hammer2_cluster.core.program import from_here, pasted
+from hammer2_proofs.plain.copies import Unfit, how_to_run_on, importing, package_in
 from hammer2_proofs.support.broken_rule import BROKEN_RULE, first_frames, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.isolation import Died, in_subprocess
@@ -140,9 +140,7 @@ def _checks(request: Request) -> Iterator[list[Callable[[], str]]]:
                 machine_checks(request.seed, request.deep) if request.only == "machine" else search_checks(request.deep)
             )
         except Broken as broken:
-            home = quoted(from_here(str(package_in(request.folder).parent)))
-            advice = f"The program imports this copy if you run it with PYTHONPATH={home}"
-            raise _failure(f"{broken}\n{advice}", request) from None
+            raise _failure(f"{broken}\n{how_to_run_on(request.folder)}", request) from None
 
 
 @contextmanager

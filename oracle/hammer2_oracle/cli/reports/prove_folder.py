@@ -15,6 +15,7 @@ from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.plain.copies import how_to_run_on
 from hammer2_proofs.plain.goal import Answer, Kind
 from hammer2_proofs.plain.run import FEW_NODES, FEW_SLOTS, QUERY_SECONDS, Case, Proof, cases_for
 from hammer2_proofs.plain.votes.arguments import ANCESTORS
@@ -26,7 +27,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 WIDTH: Final = 100
 SUMMARY: Final = (
     "in any order of lock, modify, failure, flush, resync and restart, with one client and one file: a read returns "
-    "the last write, no flushed write is lost, and a call succeeds exactly if a quorum is sound"
+    "the last write, no flushed write is lost, and a lock, write or flush succeeds exactly if a quorum is sound"
 )
 
 
@@ -76,6 +77,8 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         screen.line(f"{'refuted' if last.status is Status.REFUTED else 'undecided'}: {last.headline}", "bold red")
         for line in last.explanation:
             screen.line(line)
+        if last.kind is Kind.INDUCTION and last.status is Status.REFUTED:
+            screen.line(how_to_run_on(folder))
         options = ["--slots", str(most)] * (slots is not None) + ["--timeout", f"{proof.timeout:g}"] * bool(timeout)
         screen.line(f"Reproduce with: {pasted('prove', '--source', from_here(str(folder)), *options)}")
         return status

@@ -31,7 +31,6 @@ from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, OF_THE_ORIGINAL
 from hammer2_oracle.selfcheck.fuzz.schedule import TURN_SECONDS, Schedule
 from hammer2_oracle.selfcheck.fuzz.tally import Tally
 from hammer2_oracle.terminal.restrictions import (
-    ONLY_THE_REFERENCE,
     Gap,
     Restriction,
     closing_lines,
@@ -225,7 +224,7 @@ def _summary(campaign: Campaign) -> Iterator[str]:
         yield f"fuzz: programs that passed: {', '.join(programs)}"
     rounds = "whole rounds without a failure" if campaign.failing else "whole rounds"
     counts = f"{'tests' if campaign.arguments else 'runs'} passed: {campaign.passed}, {rounds}: {campaign.rounds}"
-    subject = "" if campaign.arguments else f"; {ONLY_THE_REFERENCE}"
+    subject = "" if campaign.arguments else "; this tests our code, not yours"
     yield (
         f"fuzz: {counts}, seeds from {campaign.seed}{subject}"
         if campaign.outcome == "passed"

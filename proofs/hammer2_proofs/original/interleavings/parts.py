@@ -34,11 +34,8 @@ from hammer2_proofs.support.pieces import NotPassed, drawn_and_rest
 
 RUNS_OF_A_PIECE: Final = 100
 ONE_IN: Final = 10
+"""The sample has one in so many runs of a list. Of the disk errors, it has only the aimed ones."""
 HISTORIES: Final = 40
-"""The sample has one in so many runs of a list, but all outcomes and losses, and every fifth single change.
-
-Of the disk errors, it has only the aimed ones.
-"""
 WORLDS_OF_THE_SAMPLE: Final = (
     World("MM"),
     *repairs.SMALL_WORLDS.values(),

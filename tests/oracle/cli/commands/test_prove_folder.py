@@ -64,6 +64,7 @@ def test_the_induction_refutes_or_refuses_a_flush_that_the_votes_do_not_reach(ol
     replace_once(folder / "failures.py", old, new)
     done = prove(folder, "--slots", "2")
     assert (done.exit_code, shown in done.output) == (status, True)
+    assert ("PYTHONPATH=" in done.output) == (status == 1)
 
 
 @pytest.mark.slow
