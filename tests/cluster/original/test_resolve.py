@@ -17,6 +17,7 @@ from hammer2_oracle.testing import configurations, semantics
 from hammer2_spec.original.claims import CLAIMS
 from hammer2_spec.original.decision import resolve as specification
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
 from hammer2_spec.original.decision.properties import PROPERTIES, PairProperty
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
@@ -78,7 +79,8 @@ def test_every_property_holds_when_repaired() -> None:
         verdict = implementation.resolve(*first, REPAIRED)
         second = prop.second(first, verdict, other, case)
         then = implementation.resolve(*second, REPAIRED)
-        is_met = prop.given(first, verdict, second, then)
+        are_counts_right = all(with_raised_count(each) == each for each in (first, second))
+        is_met = (are_counts_right or prop in INTERSECTION) and prop.given(first, verdict, second, then)
         assert not is_met or prop.holds(first, verdict, second, then), prop.name
         return is_met
 
@@ -86,12 +88,13 @@ def test_every_property_holds_when_repaired() -> None:
     @given(configurations(), configurations(), st.integers(0, MAXCLUSTER - 1))
     def check(first: Configuration, other: Configuration, number: int) -> None:
         verdict = implementation.resolve(*first, REPAIRED)
-        for prop in PROPERTIES:
+        raised = with_raised_count(first)  # F44: the properties are about the count that the repair uses
+        for prop in [*PROPERTIES, *INTERSECTION]:
             if isinstance(prop, PairProperty):
                 met[prop.name] += check_pair(prop, first, other, number)
-            elif prop.given(first, verdict):
+            elif prop.given(raised, verdict):
                 met[prop.name] += 1
-                assert prop.holds(first, verdict), prop.name
+                assert prop.holds(raised, verdict), prop.name
 
     check()
     assert {prop.name: met[prop.name] for prop in PROPERTIES if met[prop.name] < 5} == {}

@@ -5,8 +5,9 @@ from itertools import combinations
 import pytest
 
 from hammer2_cluster.reference import NodeState
+from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, parts
 from hammer2_proofs.original.interleavings import __main__ as command
-from hammer2_proofs.original.interleavings import parts
 from hammer2_proofs.original.interleavings.cluster import absences
 from hammer2_proofs.original.interleavings.cluster.absences import SHAPES, THREE_MASTERS, Absence, Coverage, absences_of
 from hammer2_proofs.original.interleavings.cluster.prepared import BESIDE_A_LATE_MASTER
@@ -82,6 +83,26 @@ def test_the_absences_of_the_standard_run_find_the_bug(name):
     standard = [part for part in command.STANDARD if isinstance(part, parts.Absences)]
     with BUGS[name].injected(with_contracts=True):
         assert any(run() for part in standard for run in part.runs().runs)
+
+
+@with_each_of_its_bugs
+def test_a_reader_that_overtakes_a_flush_leaves_the_late_master_in_sync(bug, monkeypatch):
+    # The store's nodes let any client overtake. Those of the reference cluster let only the holder of a lock.
+    monkeypatch.setattr(SteppedEngine, "_holds_a_lock", lambda *_: True)
+
+    def overtake():
+        machine = InterleavingMachine()
+        machine.start(Bounds(clients=3, writes=2, phases=(), extras=("read_only",)))
+        machine.lock_read_only(client=2)
+        machine.lock(client=0)
+        machine.modify(client=0)
+        machine.unlock(client=0)
+        machine.lock(client=1, shared=True)
+        machine.recover()
+
+    overtake()
+    with bug.injected(with_contracts=True), pytest.raises(AssertionError, match=bug.shows):
+        overtake()
 
 
 @pytest.mark.long
