@@ -46,7 +46,7 @@ def checkout_of(version: str) -> Path:
     for command in (
         ["git", "clone", "--quiet", "--no-checkout", str(ROOT), "."],
         ["git", "checkout", "--quiet", COMMITS[version]],
-        ["make", "test", "ARGS=--collect-only"],
+        ["make", "test", "ARGS=--collect-only", f"PYTHON={sys.executable}"],
     ):
         subprocess.run(command, cwd=directory, check=True, stdout=subprocess.DEVNULL)
     return directory
