@@ -4,6 +4,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Any, cast
 
 import pytest
@@ -38,16 +39,11 @@ class Running:
         root, _ = straight.run(assemble(straight, self.chains, LABEL))
         self.rounds_done = [0] * CLIENTS
         self.ons = [self.threads.client(c, self.chains) for c in range(CLIENTS)]
-        self.filesystems = [
-            Filesystem(
-                on,
-                self.chains,
-                LABEL,
-                straight.run(life_cycle.copy(straight, root)),
-                [],
-            )
-            for on in self.ons
-        ]
+        self.filesystems = []
+        for on in self.ons:
+            own = straight.run(life_cycle.copy(straight, root))
+            own.pmp = replace(own.pmp, behind=set())  # as in ``Assembly``: shared marks could change during a vote
+            self.filesystems.append(Filesystem(on, self.chains, LABEL, own, []))
 
     def load(self, c: int, rounds: int) -> None:
         """Put files and read them back."""
