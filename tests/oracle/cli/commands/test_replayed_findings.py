@@ -12,7 +12,6 @@ from hammer2_oracle.vote.explanation import command_line
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.upstream.vote.findings import FINDINGS as VOTE_FINDINGS
 from hammer2_spec.upstream.vote.repairs import UPSTREAM
-from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 RUNS = STORED.read_text().splitlines()
@@ -26,7 +25,7 @@ def output(command, stdin=None):
 @pytest.mark.parametrize("number", FINDINGS)
 def test_a_replay_names_its_defect(number):
     by_semantics = {}  # of a pair of calls, only one needs to be wrong
-    for line, command in REPLAY.findall((ROOT / f"docs/reference/findings/{number}.md").read_text()):
+    for line, command in REPLAY.findall(output(f"findings {number}")):
         run = RUNS[int(line) - 1] if line else None
         semantics = re.search(r"--semantics \S+", command)[0]
         by_semantics[semantics] = by_semantics.get(semantics, "") + output(command, run)
