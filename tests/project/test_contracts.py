@@ -274,6 +274,28 @@ def test_bad_usage_names_the_argument(arguments: tuple[str, ...]) -> None:
     assert arguments[-1] in done.stderr
 
 
+COUNTER = """
+import itertools
+
+class Counter:
+    def __init__(self) -> None:
+        self.numbers = itertools.count()
+
+@icontract.ensure(lambda result: result >= 0)
+def draw(counter: Counter) -> int:
+    return next(counter.numbers)
+
+"""
+
+
+@pytest.mark.slow
+def test_an_argument_that_crosshair_cannot_copy_refutes_nothing(sample: SamplePackage) -> None:
+    sample.change("import icontract\n", f"import icontract\n{COUNTER}")
+    status, output = sample.run("--write")
+    assert status == 0, output
+    assert '"draw" = { requires = 0, ensures = 1, checked_by = ["nobody"] }' in sample.list.read_text()
+
+
 WRONG_CALLEE = """checked(size)
 
 @icontract.ensure(lambda size, result: result == -(-size // 16))
