@@ -168,6 +168,26 @@ def test_a_snapshot_does_not_wait_for_another_lock_on_a_minority(monkeypatch):
         touch_and_take_a_snapshot()
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("is_reader_done", [False, True])
+def test_a_snapshot_is_refused_only_while_a_resync_waits_for_a_reader(is_reader_done):
+    machine = InterleavingMachine()
+    machine.start(Bounds(masters=1, slaves=1, extras=("entries", "operations", "read_only"), crash_seed=1))
+    with machine.cluster:
+        machine.lock_read_only(1)
+        machine.lock(0, shared=False)
+        machine.unlock(0)
+        machine.resync(1, halfway=False)
+        if is_reader_done:
+            machine.unlock(1)
+        machine.lock_directory(0, shared=False)
+        directory = machine.cluster.locks[0]
+        machine.snapshot(0)
+        machine.check()
+        assert ("could deadlock" in str(directory.error)) != is_reader_done
+        machine.recover()
+
+
 def test_a_crash_keeps_any_part_of_the_unsynced_writes_and_all_synced_ones():
     def sectors_after_crash(dice):
         disk = Disk()

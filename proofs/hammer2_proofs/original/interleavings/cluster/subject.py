@@ -195,7 +195,7 @@ class ReferenceSubject:
             calls.inspect(lock)
 
     def _touch(self, client: int) -> None:
-        with self._giving_up_on_refusal(client) as lock:
+        with self._giving_up_on_refusal(client) as lock, self._leaving_its_inode(client):
             calls.touch(lock, lambda: self._cluster.mounted_nodes)
 
     def _dawdle(self, client: int) -> None:
@@ -204,7 +204,7 @@ class ReferenceSubject:
 
     def _snapshot(self, client: int) -> Answer | None:
         label = b"snapshot %d" % next(self._snapshot_numbers)
-        with self._giving_up_on_refusal(client) as lock:
+        with self._giving_up_on_refusal(client) as lock, self._leaving_its_inode(client):
             calls.snapshot(lock, label)
         return Answer(Reply.SNAPSHOT_TAKEN, client, label) if lock.state is LockState.HELD else None
 
@@ -216,6 +216,16 @@ class ReferenceSubject:
         except REFUSALS:
             request.last_reply = Reply.REFUSED
             request.lock.rollback()
+
+    @contextmanager
+    def _leaving_its_inode(self, client: int) -> Iterator[None]:
+        """The order of locks lets the cluster refuse such a call beside a resync that waits for another lock."""
+        try:
+            yield
+        except WouldBlockError:
+            if self._blocked_nodes().intersection(self._seen.nodes_in(NodeState.RESYNCING)):
+                self._requests[client].sound_masters = frozenset()
+            raise
 
     # ---- the rules on the directory. Each also applies its change to the last listing, which gives the expected one.
 
