@@ -5,7 +5,7 @@ paths on which they fail. Here a called function must get what it requires, and 
 """
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cache
 from types import FunctionType
 from typing import Any, NamedTuple
@@ -15,7 +15,7 @@ import icontract
 from crosshair import NoTracing, core
 from crosshair.condition_parser import NoEnforce
 from crosshair.enforce import EnforcedConditions, PreconditionFailed
-from crosshair.statespace import AnalysisMessage
+from crosshair.statespace import AnalysisMessage, context_statespace
 from crosshair.util import UnknownSatisfiability
 
 
@@ -39,9 +39,17 @@ def analyze(checkable: core.Checkable) -> Analysis:
     core._PATCH_REGISTRATIONS.pop(set, None)  # noqa: SLF001 - CrossHair can only add a patch
     # CrossHair catches this exception itself, and then reports the path like one that it does not support.
     watching = patch.object(UnknownSatisfiability, "__init__", note_giving_up)
-    with patch.object(core, "EnforcedConditions", _Calls), watching:
+    with patch.multiple(core, EnforcedConditions=_Calls, proxy_for_one_of=_one_of), watching:
         messages = list(checkable.analyze())
     return Analysis(messages, solver_gave_up)
+
+
+def _one_of(values: Sequence[object], name: str) -> object:
+    """Choose the member of an enum. CrossHair's own choice crashes once its heuristics make the index concrete."""
+    for number, value in enumerate(values[:-1]):
+        if context_statespace().smt_fork(desc=f"{name}_is_{number}"):
+            return value
+    return values[-1]
 
 
 class _Calls(EnforcedConditions):  # type: ignore[no-untyped-call] # CrossHair's
