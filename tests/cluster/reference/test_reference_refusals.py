@@ -9,6 +9,7 @@ from icontract import ViolationError
 
 from hammer2_cluster.reference import NoQuorumError, ReferenceCluster, RestartedError, WouldBlockError
 from hammer2_cluster.reference import operations as op
+from hammer2_spec.vocabulary import BrefType
 
 LOCKS = [ReferenceCluster.lock, ReferenceCluster.lock_directory]
 
@@ -118,6 +119,21 @@ def test_create_names_a_wrong_argument_and_keeps_the_lock(cluster, name, value):
     arguments = {"key": 5, "keybits": 0, "type": op.BrefType.DATA, "bytes": 1024, "flags": 0, name: value}
     with cluster.lock_directory() as directory, pytest.raises(ValueError, match=f"^{name} must"):
         directory.call(op.create, None, directory.cluster, None, **arguments)
+
+
+@pytest.mark.parametrize("links", [False, True])
+def test_create_takes_only_the_pfs_of_its_own_cluster(links):
+    with ReferenceCluster(links=links) as cluster, ReferenceCluster() as another, cluster.lock_directory() as directory:
+
+        def create(pfs, key):
+            parent = directory.call(op.lookup_init, directory.cluster, 0)
+            directory.call(op.lookup, parent, 0, key, key, 0)
+            return directory.call(op.create, pfs, parent, None, key, 0, BrefType.INODE, 1024, 0)[0]
+
+        assert create(directory.cluster.pmp, 1) == create(directory.cluster.focus.pmp, 2) == 0
+        with pytest.raises(ValueError, match="does not belong"):
+            create(another.lock().cluster.pmp, 3)
+        directory.rollback()
 
 
 def test_the_objects_of_another_lock_are_refused(cluster):
