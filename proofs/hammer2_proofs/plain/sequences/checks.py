@@ -13,7 +13,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_plain import vote
 from hammer2_proofs.plain.sequences.machine import PlainMachine
-from hammer2_proofs.plain.sequences.program import STEP_SECONDS, Plan, broken_by
+from hammer2_proofs.plain.sequences.program import ROLES, STEP_SECONDS, Plan, broken_by
 from hammer2_proofs.plain.sequences.search import Search
 from hammer2_proofs.support.cpu_timer import cpu_limit
 
@@ -101,6 +101,7 @@ def run_search(
             for _ in Search(roles, file_type, faults_per_node, nmasters).states():
                 states += 1
                 count()
-            counts.append(f"{states:,} states of {roles}")
+            nodes = "+".join(ROLES[letter].name.lower() for letter in roles)
+            counts.append(f"{states:,} states of {nodes}")
     stored = "" if nmasters is None else f" with a stored count of {nmasters}"
     return f"Searched in every order: {', '.join(counts)}{stored}, in {time.process_time() - started:.0f} CPU-seconds"
