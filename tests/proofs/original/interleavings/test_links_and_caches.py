@@ -145,6 +145,22 @@ def test_no_cut_inside_a_call_raises_an_alarm(masters, node, rule):
     assert after > 1
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("node", [SLAVE, CACHE])
+def test_no_cut_inside_a_call_of_a_read_only_lock_raises_an_alarm(node):
+    for after in count():
+        machine = InterleavingMachine()
+        machine.start(BOUNDS)
+        machine.lock_read_only(1)
+        assert machine.cluster.locks[0].focus == CACHE
+        machine.cut(node, after)
+        machine.inspect(1)
+        machine.check()
+        if machine.cluster.planned_cuts:
+            break
+    assert after > 1
+
+
 def test_an_entry_is_moved_from_a_later_key_of_its_name():
     move, delete = Step.of("move", client=0, by="rename"), Step.of("delete", client=0, entries=2)
     assert failure_of([*CREATE[:2], move, Step.of("create", client=0, entries=2), delete, move]) is None
