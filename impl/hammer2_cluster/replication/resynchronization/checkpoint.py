@@ -11,6 +11,7 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.disks.tree_diff import Path
+from hammer2_cluster.storage.device.device import ReadError
 from hammer2_cluster.storage.files.blocks import super_root_entry
 from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.tree import flush
@@ -64,7 +65,7 @@ async def take_up(root: StoredChain) -> None:
             return
         await volume.lock(root, Resolve.ALWAYS)
         try:
-            is_valid = not saved.error and saved.bref.mirror_tid == root.bref.mirror_tid
+            is_valid = not (saved.error or root.error) and saved.bref.mirror_tid == root.bref.mirror_tid
             if is_valid and is_as_mounted(root):
                 await modify(root)
                 if volume.failed is not None:
@@ -97,8 +98,11 @@ def is_as_mounted(root: StoredChain) -> bool:
 
 
 async def remove(root: StoredChain) -> bool:
-    """Remove the checkpoint in memory, and return whether there was one. Raises ReadError, WriteError."""
-    return await tree_diff.remove(deref(root.volume.super_root), (), _key(root))
+    """Remove the checkpoint in memory, and return whether there was one. Raises WriteError."""
+    try:
+        return await tree_diff.remove(deref(root.volume.super_root), (), _key(root))
+    except ReadError:  # one that stays costs only space, so a damaged table must not keep the node out
+        return False
 
 
 async def give_up(root: StoredChain) -> bool:

@@ -281,14 +281,17 @@ async def _count(volume: Volume, old_entries: list[Entry]) -> None:
     volume.dying.clear()
 
 
+async def _read(volume: Volume, entry: Entry) -> bytearray | None:
+    try:
+        content, error = await volume.read(entry)
+    except ReadError:
+        return None
+    return content if error is Error.NONE else None
+
+
 async def _table_below(volume: Volume, entry: Entry) -> BlockTable:
     """Return the entries of a freed block. If it is damaged, its subtree leaks, which fsck reports."""
     content: bytes | bytearray | None = volume.tables.get(entry.data_off & OFF_MASK)
     if content is None and entry.type in (BrefType.INODE, BrefType.INDIRECT):
-        try:
-            content, error = await volume.read(entry)
-        except ReadError:
-            error = Error.IO
-        if error is not Error.NONE:
-            content = None
+        content = await _read(volume, entry) or await _read(volume, entry)  # one transient error must cause no leak
     return BlockTable(b"", 0, 0) if content is None else table_of(entry.type, content)
