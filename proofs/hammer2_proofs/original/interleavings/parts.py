@@ -15,6 +15,7 @@ from hammer2_proofs.original.interleavings.cluster.interface.statements import d
 from hammer2_proofs.original.interleavings.cluster.prepared import Prepared
 from hammer2_proofs.original.interleavings.cluster.retries import retries
 from hammer2_proofs.original.interleavings.cluster.transactions import AIMED_TRANSACTIONS, Transaction, transactions
+from hammer2_proofs.original.interleavings.cluster.trees.faulty_resyncs import FaultyResync, any_changes, removals
 from hammer2_proofs.original.interleavings.cluster.trees.histories import History
 from hammer2_proofs.original.interleavings.cluster.trees.search import (
     STARTS,
@@ -141,22 +142,28 @@ class Retries(NamedTuple):
 
 
 class DiskErrors(Enum):
-    """Transactions on one entry, in which each access of one disk fails in turn."""
+    """Transactions on one entry and resyncs of changed trees, in which each access of one disk fails in turn."""
 
     AIMED = "a write and a second use of its entry"
     PAIRS = f"a sample of the pairs of operations, seed {DEFAULT_SEED}"
     ALL_PAIRS = "each pair of operations, with each error and each state of the workers"
     TRIPLES = f"a sample of the triples of operations, seed {DEFAULT_SEED}"
+    REMOVALS = f"the resync of a deletion in each small tree, seed {DEFAULT_SEED}"
+    RESYNCS = f"the resyncs of a sample of the single changes, seed {DEFAULT_SEED}"
 
-    def cases(self) -> Sequence[Transaction]:
-        """Return the transactions."""
+    def cases(self) -> Sequence[Transaction] | Sequence[FaultyResync]:
+        """Return the transactions or the resyncs."""
+        if self is DiskErrors.REMOVALS:
+            return removals(DEFAULT_SEED)
+        if self is DiskErrors.RESYNCS:
+            return any_changes(DEFAULT_SEED, 60)
         if self is DiskErrors.AIMED:
             return AIMED_TRANSACTIONS
         cases = transactions(DEFAULT_SEED, length=3 if self is DiskErrors.TRIPLES else 2)
         return cases if self is DiskErrors.ALL_PAIRS else drawn_and_rest(cases, 5)[0]
 
     def runs(self) -> Runs:
-        """Return a run for each transaction. It tries every access."""
+        """Return a run for each case. It tries every access."""
         title = f"disk errors in {self.value}"
         return Runs(title, "transactions", [partial(_report, case.failure, title) for case in self.cases()])
 

@@ -10,6 +10,8 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, parts, repairs
 from hammer2_proofs.original.interleavings.__main__ import STANDARD, subject_of
 from hammer2_proofs.original.interleavings.cluster.transactions import AIMED_TRANSACTIONS, Transaction, Workers
+from hammer2_proofs.original.interleavings.cluster.trees.faulty_resyncs import Case, FaultyResync
+from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
 from hammer2_proofs.original.interleavings.rules import DISK_ERRORS
 from tests.support.bug_kit import with_each_of_its_bugs
 
@@ -34,6 +36,27 @@ def test_a_bug_in_the_marks_is_found(bug):
     assert all(bug.shows in str(failure.error) for failure in failures)
     assert turn.failed
     exec(failures[0].program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.slow
+def test_a_resync_that_takes_a_failed_search_for_a_removal_is_found():
+    assert parts.DiskErrors.REMOVALS in STANDARD
+    with injected(
+        Edit("hammer2_cluster.replication.disks.tree_diff:remove_at", "_require_readable_parent(item)", "pass")
+    ):
+        failure = next(filter(None, (case.failure() for case in parts.DiskErrors.REMOVALS.cases())))
+        with pytest.raises(AssertionError, match="there is a stray element"):
+            exec(failure.program, {})  # noqa: S102 - our own output
+    exec(failure.program, {})  # noqa: S102 - our own output
+
+
+@pytest.mark.slow
+def test_one_failed_read_of_a_freed_table_leaks_nothing():
+    resync = FaultyResync(Case("a deep snapshot", lost=[[("snapshot", (ROOT,), "higher")]]), "read error")
+    assert resync.failure() is None
+    read = "await _read(volume, entry)"
+    with injected(Edit("hammer2_cluster.storage.tree.flush:_table_below", f"{read} or {read}", read)):
+        assert "each_block_counts_its_references" in str(resync.failure().error)
 
 
 def test_the_quick_run_has_the_aimed_transactions():

@@ -1,5 +1,7 @@
 """Transient disk errors of a node that stays up, and the pause of the resync worker that would evict that node."""
 
+from collections.abc import Callable
+from itertools import count
 from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
@@ -8,6 +10,7 @@ from hammer2_cluster.reference.inspection import engine_of
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.tree.inode_data import TABLE_AT
+from hammer2_proofs.original.interleavings.failures import Failure, failure_of
 
 _FLIPPED_BIT: Final = 8 * TABLE_AT
 """The first bit of a small file, so that a flip that passes its check code shows as wrong data."""
@@ -38,6 +41,20 @@ def forget_disk_errors(engine: Engine[Any], node: int) -> None:
     """Let the errors that have struck a node excuse nothing any more, unless its root has one until the next lock."""
     if not engine.failures.root(node).error:
         _faults_of(engine, node)[:] = [fault for fault in _faults_of(engine, node) if fault.times]
+
+
+def first_failure(run: Callable[[int], bool], source: str) -> Failure | None:
+    """Let each access of a disk fail in turn, and return the first failure, if any.
+
+    run: lets an error strike after so many accesses, and returns whether it has. source: a program for its object.
+    """
+    results: list[bool] = []
+    for after in count():
+        if failure := failure_of(lambda: results.append(run(len(results))), f"{source}.run(after={after})"):
+            return failure
+        if not results[-1]:
+            break
+    return None
 
 
 def _faults_of(engine: Engine[Any], node: int) -> list[Fault]:

@@ -51,7 +51,6 @@ class ReferenceSubject:
         self._entries_written = 0
         self._snapshot_numbers: Final = count(1)
         self._paused_workers: Final[set[int]] = set()
-        self._once_faulted: Final[set[int]] = set()
         self._seen = observation_of(cluster, {})
 
     def take(self, step: Step) -> Sequence[Answer]:
@@ -81,8 +80,7 @@ class ReferenceSubject:
     def look_again(self) -> Observation:
         """Read the cluster, and keep the result for ``observe``."""
         listings = {client: request.listing for client, request in self._requests.items()}
-        self._seen = observation_of(self._cluster, listings, self._once_faulted)
-        self._once_faulted.update(self._seen.faulted)
+        self._seen = observation_of(self._cluster, listings)
         return self._seen
 
     def cancel_planned_faults(self) -> None:

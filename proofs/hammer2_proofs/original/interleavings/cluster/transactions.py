@@ -4,13 +4,14 @@ The other two masters are healthy, so every call must succeed. The error may als
 """
 
 from enum import StrEnum
-from itertools import count, product
+from itertools import product
 from random import Random
 from typing import Final, NamedTuple
 
 from hammer2_cluster.reference import FILE_NAME, LockedDirectory
 from hammer2_cluster.reference.inspection import ClusterOnImages, engine_of
 from hammer2_proofs.original.interleavings.cluster.disk_errors import (
+    first_failure,
     is_faulted,
     pause_worker,
     plan_disk_error,
@@ -19,7 +20,7 @@ from hammer2_proofs.original.interleavings.cluster.disk_errors import (
 from hammer2_proofs.original.interleavings.cluster.interface.images import images_of
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import SIZES
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Mismatch, expect, heal
-from hammer2_proofs.original.interleavings.failures import Failure, failure_of
+from hammer2_proofs.original.interleavings.failures import Failure
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.original.interleavings.rules import DISK_ERRORS
 
@@ -109,14 +110,7 @@ class Transaction(NamedTuple):
 
     def failure(self) -> Failure | None:
         """Let each access fail in turn, and return the first failure, if any."""
-        results: list[bool] = []
-        for after in count():
-            program = f"from {__name__} import Transaction\n{self!r}.run(after={after})"
-            if failure := failure_of(lambda: results.append(self.run(len(results))), program):
-                return failure
-            if not results[-1]:
-                break
-        return None
+        return first_failure(self.run, f"from {__name__} import Transaction\n{self!r}")
 
 
 AIMED_TRANSACTIONS: Final = (

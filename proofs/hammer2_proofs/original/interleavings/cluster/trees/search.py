@@ -4,7 +4,7 @@ After each commit, and after the resync of that master, the disks must equal the
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from functools import cache
 from itertools import count
 from math import ceil
@@ -83,6 +83,17 @@ class Case(NamedTuple):
 
     def run(self) -> None:
         """Raise AssertionError if the cluster differs from the model."""
+        with self.before_the_resync() as run:
+            run.cluster.reconnect(ABSENT)
+            run.cluster.resync(ABSENT)
+            run.require_health()
+            for changes in self.after:
+                run.commit(changes, MASTERS)
+                run.require_health()
+
+    @contextmanager
+    def before_the_resync(self) -> Iterator["Run"]:
+        """Make the commits that precede the return of the absent master."""
         images, trees = _built(self.start)
         with ClusterOnImages(images, masters=len(MASTERS), clients=1, links=self.links) as cluster:
             run = Run(cluster, trees, count(SERIALS_OF_A_START))
@@ -94,12 +105,7 @@ class Case(NamedTuple):
                 cluster.fail(ABSENT)
             for changes in self.missed or [()]:  # an empty commit decides against a lost one
                 run.commit(changes, OTHERS)
-            cluster.reconnect(ABSENT)
-            cluster.resync(ABSENT)
-            run.require_health()
-            for changes in self.after:
-                run.commit(changes, MASTERS)
-                run.require_health()
+            yield run
 
     def failure(self) -> Failure | None:
         """Run the case, and return its failure, if any."""
@@ -110,29 +116,29 @@ class Run:
     """A cluster, and the model of its last commit."""
 
     def __init__(self, cluster: ReferenceCluster, trees: Element, serials: Iterator[int]) -> None:
-        self._cluster: Final = cluster
+        self.cluster: Final = cluster
         self._serials: Final = serials
         self.trees = trees
 
     def commit(self, changes: Commit, nodes: Iterable[int]) -> None:
         """Commit changes, and require them on these nodes."""
         self.trees = self._lock_and_make(changes)
-        self._cluster.locks[0].unlock()
-        self._require(self.trees, nodes, "a commit")
+        self.cluster.locks[0].unlock()
+        self.require(self.trees, nodes, "a commit")
 
     def commit_beside_a_reader(self, changes: Commit) -> None:
         """Commit changes while a read-only lock on the file makes the first master late."""
-        with self._cluster.lock_read_only(client=1):
-            lock = self._cluster.lock_directory()
+        with self.cluster.lock_read_only(client=1):
+            lock = self.cluster.lock_directory()
             lock.read(FILE_NAME)
-            expect(self._cluster.late_nodes, [ABSENT])
+            expect(self.cluster.late_nodes, [ABSENT])
             self.trees = self._make(lock, changes)
             lock.unlock()
-            self._require(self.trees, OTHERS, "a commit")
+            self.require(self.trees, OTHERS, "a commit")
 
     def fail_beside_a_reader(self, changes: Commit) -> None:
         """Let a commit fail before any master has stored it. The changes reach the late one after their session."""
-        cluster = self._cluster
+        cluster = self.cluster
         with cluster.lock_read_only(client=1):
             lock = cluster.lock_directory()
             lock.read(FILE_NAME)
@@ -150,20 +156,20 @@ class Run:
         """Store changes only on the absent master, which then crashes."""
         trees = self._lock_and_make(changes)
         for node in OTHERS:
-            self._cluster.fail(node, during=Phase.BLOCKS)
+            self.cluster.fail(node, during=Phase.BLOCKS)
         with suppress(UnknownOutcomeError):
-            self._cluster.locks[0].unlock()
-        self._require(trees, [ABSENT], "a commit")
-        self._cluster.fail(ABSENT)
+            self.cluster.locks[0].unlock()
+        self.require(trees, [ABSENT], "a commit")
+        self.cluster.fail(ABSENT)
         for node in OTHERS:
-            self._cluster.reconnect(node)
+            self.cluster.reconnect(node)
 
     def require_health(self) -> None:
         """Require that all nodes are in sync, equal and sound."""
-        cluster = self._cluster
+        cluster = self.cluster
         if any(node.state is not NodeState.IN_SYNC for node in cluster.nodes):
             raise violation(HEALING, f"the nodes are {cluster.nodes}")
-        self._require(self.trees, MASTERS, "the resync")
+        self.require(self.trees, MASTERS, "the resync")
         if len({trees_of(cluster, node) for node in MASTERS}) > 1:
             raise violation("nodes_at_one_tid_agree", "the nodes differ in a tid, or in the id of a root")
         for leak in cluster.leaks():
@@ -173,7 +179,7 @@ class Run:
                 raise violation("each_block_counts_its_references", f"node {node}, {miscount}")
 
     def _lock_and_make(self, changes: Commit) -> Element:
-        return self._make(self._cluster.lock_directory(), changes)
+        return self._make(self.cluster.lock_directory(), changes)
 
     def _make(self, lock: Lock, changes: Commit) -> Element:
         draft = Draft.of(self.trees)
@@ -181,9 +187,10 @@ class Run:
             draft = make(lock, draft, Change(*change), self._serials)
         return draft.trees
 
-    def _require(self, trees: Element, nodes: Iterable[int], event: str) -> None:
+    def require(self, trees: Element, nodes: Iterable[int], event: str) -> None:
+        """Require these trees on the disks of some nodes."""
         for node in nodes:
-            for difference in differences(trees_in(disks_of(self._cluster)[node].durable), trees):
+            for difference in differences(trees_in(disks_of(self.cluster)[node].durable), trees):
                 raise violation(EQUALS_THE_MODEL, f"on node {node} after {event}, {difference}")
 
 
