@@ -16,11 +16,10 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import DamagedError, NotFoundError, StoreError, UnavailableError
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.replication.disks.rereading import read_twice
 from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, summary_of
 from hammer2_cluster.replication.outbox.marks import NO_BATCH, Mark, read_mark
 from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
-from hammer2_cluster.storage.files.blocks import Block, super_root_entry
+from hammer2_cluster.storage.files.blocks import Block, read_twice, super_root_entry
 from hammer2_cluster.storage.files.directory import shown, with_name
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.files.replicas import Copies, Range, Replicas, leading

@@ -38,7 +38,7 @@ def is_stray(batches: Sequence[Batch], own: Mark | None, quorum: Mark | None) ->
 
 async def mark_on(volume: Volume, member: int) -> Mark | None:
     """Return a soft member's mark in the flushed version of any node."""
-    replicas = Replicas.of({volume.hmp: volume})
+    replicas = Replicas.of({volume.hmp: volume}).rereading()
     live = (await replicas.roots({volume.hmp: super_root_entry(volume)})).get(dirhash(LABEL))
     return await read_mark(replicas, live, member) if live else None
 
@@ -47,5 +47,5 @@ async def has_stray_tree(volume: Volume, quorum: Mark | None) -> bool:
     """Read a node's batches and its own mark, and return ``is_stray``."""
     batches = []
     with suppress(DamagedError):
-        batches = await read_batches(Replicas.of({volume.hmp: volume}), volume)
+        batches = await read_batches(Replicas.of({volume.hmp: volume}).rereading(), volume)
     return is_stray(batches, await mark_on(volume, volume.hmp), quorum)

@@ -9,7 +9,6 @@ from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.replication.disks import tree_diff
-from hammer2_cluster.replication.disks.rereading import read_twice
 from hammer2_cluster.replication.failure.restores import refusal, refusal_as_too_old
 from hammer2_cluster.replication.outbox import restores
 from hammer2_cluster.replication.outbox.batches import LOST_ID, Batch, read_batches
@@ -19,7 +18,7 @@ from hammer2_cluster.replication.resynchronization.node_steps import Interrupted
 from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
 from hammer2_cluster.storage.files import kept
-from hammer2_cluster.storage.files.blocks import Block, Gap, below, identity, super_root_entry
+from hammer2_cluster.storage.files.blocks import Block, Gap, below, identity, read_twice, super_root_entry
 from hammer2_cluster.storage.files.catalog import GIVEN_UP, Snapshot, read_catalog
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.filesystem import MAX_SNAPSHOTS

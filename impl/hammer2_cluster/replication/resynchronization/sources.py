@@ -7,13 +7,12 @@ from functools import partial
 from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.replication.disks.rereading import read_twice
 from hammer2_cluster.replication.disks.tree_diff import Path
 from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.storage.device.device import DeviceError, DisconnectedError, ReadError
-from hammer2_cluster.storage.files.blocks import Block
+from hammer2_cluster.storage.files.blocks import Block, read_twice
 from hammer2_cluster.storage.files.directory import with_name
 from hammer2_cluster.storage.files.lenders import Disk, Lenders
 from hammer2_cluster.storage.files.replicas import Copies, Replicas

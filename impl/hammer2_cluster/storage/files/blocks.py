@@ -30,6 +30,16 @@ Read = Callable[[int, Entry], Awaitable[Block]]
 """Fetches a block from a node."""
 
 
+async def read_twice(read: Read, node: int, entry: Entry) -> Block:
+    """Return a good block, or the result of a second attempt.
+
+    This is for a block that may have no other copy, and whose loss has lasting effects. One transient error must not
+    have those.
+    """
+    block = await read(node, entry)
+    return block if block.is_good else await read(node, entry)
+
+
 class Gap(NamedTuple):
     """A range of keys whose block table a node cannot read."""
 

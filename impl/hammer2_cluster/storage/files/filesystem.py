@@ -423,7 +423,8 @@ class Filesystem:
 
         async def read(node: int, entry: Entry) -> Block:
             async def at_node(slot: int) -> Block:
-                return await Replicas.of({slot: self._stored(deref(root.array[slot].chain)).volume}).read(slot, entry)
+                volume = self._stored(deref(root.array[slot].chain)).volume
+                return await Replicas.of({slot: volume}).rereading().read(slot, entry)
 
             if (node, entry) in tables:
                 return tables[node, entry]

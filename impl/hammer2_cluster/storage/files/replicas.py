@@ -6,6 +6,7 @@ A part that no copy of the wanted version can read may come from another version
 
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from functools import partial
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
@@ -19,6 +20,7 @@ from hammer2_cluster.storage.files.blocks import (
     common_gaps,
     file_id,
     identity,
+    read_twice,
 )
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, hole_of
@@ -104,6 +106,10 @@ class Replicas:
             return {node: Disk.of(volume) for node, volume in volumes.items()}
 
         return cls(read, Lenders(read, disks, lambda node: committed_tid(volumes[node])))
+
+    def rereading(self) -> "Replicas":
+        """Return a reader that gives each block a second attempt, for decisions that last."""
+        return Replicas(partial(read_twice, self.read), self.lenders)
 
     async def content(self, copies: Copies, file: FileId | None = None) -> bytes | None:
         """Return a good copy of a block, or None. For a data block, other versions of ``file`` are searched too."""

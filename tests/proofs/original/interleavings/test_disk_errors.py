@@ -121,12 +121,12 @@ def test_the_mark_of_a_sound_master_is_no_excuse(machine, monkeypatch):
 
 
 MISSED_SNAPSHOT = "fail(0); lock_directory(0); create(0, 9); snapshot(0); unlock(0); reconnect(0)"
-WITHOUT_REREADING = Edit("hammer2_cluster.replication.disks.rereading:read_twice", "block.is_good", "True")
+WITHOUT_REREADING = Edit("hammer2_cluster.storage.files.blocks:read_twice", "block.is_good", "True")
 
 
-def run(before, error, afterwards, times=1):
+def run(before, error, afterwards, times=1, masters=3):
     machine = InterleavingMachine()
-    machine.start(Bounds(soft_masters=1, clients=1, extras=("entries", "operations", "disk_errors")))
+    machine.start(Bounds(masters=masters, soft_masters=1, clients=1, extras=("entries", "operations", "disk_errors")))
     with machine.cluster:
         for call in (*before.split("; "), f"disk_error{error}", *afterwards.split("; "), "recover()"):
             eval(f"machine.{call}", {"machine": machine})  # noqa: S307 - the text of the tests below
@@ -156,6 +156,18 @@ def test_one_failed_read_of_a_soft_write_has_no_lasting_effect(after):
     as_before = Edit(guard, "batch.id != LOST_ID", "True"), Edit(report, "not merged.damage", "False")
     with injected(WITHOUT_REREADING, *as_before), pytest.raises((AssertionError, DamagedError)):
         run(*program)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["read error", "corruption"])
+def test_one_failed_read_of_the_only_master_causes_no_false_conflict(kind):
+    def merge_with_an_error_at_each_read():
+        for after in range(15):
+            run("soft_write(0, 1); merge(0, 1)", (0, kind, after), "soft_write(0, 1); merge(0, 1)", masters=1)
+
+    merge_with_an_error_at_each_read()
+    with injected(WITHOUT_REREADING), pytest.raises(AssertionError, match="which its writer saw"):
+        merge_with_an_error_at_each_read()
 
 
 @pytest.mark.slow
