@@ -83,6 +83,11 @@ class Disk:
         self._cache: dict[int, bytes] = {}
         self._unsynced: list[Write] = []
 
+    @property
+    def first_unsynced(self) -> int:
+        """The lowest offset that a crash could lose. A mount syncs before it trusts such a header."""
+        return min(self._cache, default=self.size)
+
     def lose_power(self) -> None:
         """Discard the cache, and refuse all calls until ``has_power`` is set again."""
         self.has_power = False

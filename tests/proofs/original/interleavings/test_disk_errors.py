@@ -175,6 +175,22 @@ def test_a_merge_reports_a_write_that_it_has_twice_failed_to_read():
     run("soft_write(0, 3)", (3, "read error", 42), "soft_write(0, 3); merge(0, 3)", times=2)
 
 
+@pytest.mark.parametrize("after", range(3))
+def test_a_node_votes_with_no_header_that_its_mount_has_failed_to_sync(after):
+    machine = InterleavingMachine()
+    machine.start(Bounds(masters=2, clients=1, faults=3, extras=("restart", "disk_errors"), crash_seed=329))
+    with machine.cluster as cluster:
+        machine.lock(0)
+        machine.fail(1, during="header")
+        machine.unlock(0)
+        machine.restart()
+        machine.disk_error(1, "write error", after)
+        machine.reconnect(1)
+        assert cluster.resolve().quorum == (0, 1)
+        assert cluster.nodes[0].tid == cluster.nodes[1].tid
+        machine.check()
+
+
 def test_an_unreadable_root_fails_a_soft_write_with_an_error_of_that_member(machine):
     machine.soft_write(0, 3)
     machine.disk_error(3, "read error", after=11)
