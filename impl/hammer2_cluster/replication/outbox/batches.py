@@ -9,7 +9,7 @@ then counts as a sealed batch, whose writes have replaced nothing.
 """
 
 from collections.abc import Iterator
-from functools import cached_property, lru_cache, partial
+from functools import cached_property, lru_cache
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
@@ -19,7 +19,7 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, summary_of
 from hammer2_cluster.replication.outbox.marks import NO_BATCH, Mark, read_mark
 from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
-from hammer2_cluster.storage.files.blocks import Block, read_twice, super_root_entry
+from hammer2_cluster.storage.files.blocks import Block, super_root_entry
 from hammer2_cluster.storage.files.directory import shown, with_name
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.files.replicas import Copies, Range, Replicas, leading
@@ -103,7 +103,7 @@ def reader_of(volume: Volume) -> Replicas:
                 return _corrected(entry, bytes(data))
         return Block(bytes(data), not error)
 
-    return Replicas(partial(read_twice, read))
+    return Replicas(read).rereading()
 
 
 def pieces_of(replicas: Replicas, file: Copies) -> Iterator[bytes]:

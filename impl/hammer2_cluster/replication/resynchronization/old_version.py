@@ -18,7 +18,7 @@ from hammer2_cluster.replication.resynchronization.node_steps import Interrupted
 from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
 from hammer2_cluster.storage.files import kept
-from hammer2_cluster.storage.files.blocks import Block, Gap, below, identity, read_twice, super_root_entry
+from hammer2_cluster.storage.files.blocks import Block, Gap, below, identity, super_root_entry
 from hammer2_cluster.storage.files.catalog import GIVEN_UP, Snapshot, read_catalog
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.filesystem import MAX_SNAPSHOTS
@@ -58,7 +58,7 @@ class OldVersion:
         """Prepare to compare it with the sources' ``files``."""
         self._steps: Final = steps
         self._files: Final = files
-        self._replicas: Final = Replicas(partial(read_twice, self._read))
+        self._replicas: Final = Replicas(self._read).rereading()
         self._unclaimed: dict[Hashable, list[_OwnedBlock]] | None = None
         """The data blocks of the changed files, by identity."""
         self._is_settled = False

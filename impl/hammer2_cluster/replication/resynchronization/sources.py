@@ -12,7 +12,7 @@ from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.storage.device.device import DeviceError, DisconnectedError, ReadError
-from hammer2_cluster.storage.files.blocks import Block, read_twice
+from hammer2_cluster.storage.files.blocks import Block
 from hammer2_cluster.storage.files.directory import with_name
 from hammer2_cluster.storage.files.lenders import Disk, Lenders
 from hammer2_cluster.storage.files.replicas import Copies, Replicas
@@ -137,7 +137,7 @@ class Sources:
 
     def replicas(self, path: Path = ()) -> Replicas:
         """Return a reader for the blocks of the element at a path."""
-        return Replicas(partial(read_twice, partial(self._read, path)), self._lenders)
+        return Replicas(partial(self._read, path), self._lenders).rereading()
 
     def require_no_outage(self) -> None:
         """Raise Interrupted if a node that could not be read may have the block that is about to be given up."""
