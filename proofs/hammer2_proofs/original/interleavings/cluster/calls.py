@@ -22,9 +22,9 @@ from hammer2_spec.vocabulary import DIRHASH_LOMASK, INODE_BYTES, BrefType, Delet
 def inspect(lock: reference.Lock) -> None:
     """Lock a copy of the file's cluster, and read the attributes and the data through it."""
     _expect_success(lock, 0, lock.cluster)
-    if lock.focus is None:  # a read-only lock loads its member's data after the vote, and may lose that member
-        raise NoQuorumError("the lock has lost its focus")
-    version = lock.copies[lock.focus]
+    if isinstance(lock, reference.ReadOnlyLock) and lock.retained is None:  # it loads the data only after the vote
+        raise NoQuorumError("the lock has lost its member")
+    version = lock.copies[deref(lock.focus)]
     copy = lock.call(operations.copy, lock.cluster)
     lock.call(operations.ref, copy)
     how = Resolve.ALWAYS | Resolve.NOREF | (Resolve.SHARED if lock.shared else 0)
