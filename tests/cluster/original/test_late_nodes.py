@@ -74,6 +74,21 @@ def slots(cluster):
     return [slot for slot, _ in cluster.members()]
 
 
+def test_a_lookup_does_not_count_the_answers_of_lost_nodes():
+    nodes = Nodes([MASTER] * 3)
+    directory = nodes.open()
+    nodes.stall(1, 2)
+    nodes.sim.start("me", lookups.lookup(nodes.on, directory, 0, 2, 2, 0))
+    nodes.sim.exhaust()
+    nodes.lose(0)
+    nodes.sim.stalled.remove(1)
+    nodes.sim.exhaust()
+    nodes.lose(1)
+    nodes.stall()
+    assert nodes.sim.result("me")[0] is None
+    assert directory.error
+
+
 def test_a_supplied_cluster_is_attached_on_a_majority_after_a_disconnect():
     nodes = Nodes([MASTER] * 3)
     old, new = nodes.open(), nodes.open()

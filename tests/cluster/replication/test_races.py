@@ -42,6 +42,13 @@ def test_pass_cancelled_while_pinning_its_snapshot_leaves_no_pin(
     assert not any(cluster.failures.root(n).volume.pins for n in range(3))
 
 
+def test_error_of_a_late_step_does_not_reach_the_next_pass(cluster: Cluster) -> None:
+    cluster.sim.start(TASK, cluster.resync(2).run())
+    cluster.sim.cancel(TASK)  # its first step is still queued, and will find that the pass is over
+    cluster.sim.run(TASK, cluster.resync(2).run())
+    assert cluster.control.state.nodes[2].eligible
+
+
 def test_pass_is_interrupted_if_its_session_ends_after_choosing_a_source(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
