@@ -1,7 +1,10 @@
 """The induction: the start has the invariant, and so has every state that one step makes of a state that has it.
 
 The interpreter turns the text of a step into conditions for all its *endings*: assertions, exceptions, contracts and
-refusals. z3 excludes them one by one, in the order of the program.
+*refusals*, which are lines that it cannot translate exactly. z3 excludes them one by one, in the order of the program.
+
+A *template* is a state whose values are unknowns, so it stands for all states at once. ``misfits`` adds the endings in
+which a step leaves a state that the template cannot express, because the next step would not be proved for that state.
 """
 
 import inspect
@@ -28,7 +31,7 @@ OPTIONS: Final = (("relevancy", 0), ("arith.solver", 2))
 
 
 class Induction:
-    """The proof for so many nodes of one family."""
+    """The proof for so many nodes of one family: masters and slaves, or soft masters and soft slaves."""
 
     def __init__(self, slots: int, family: str, port: Port) -> None:
         self._family, self._slots, self._port = Family[family.upper()], slots, port

@@ -1,6 +1,7 @@
 """The theorem: one client takes these steps in any order, with any faults, and no assertion ever fails.
 
-- A read returns the last write that stands. A mount can lose unflushed writes, but none that a quorum has stored.
+- A read returns the last write that has reached a sound master, even if that write was refused.
+- A mount can lose unflushed writes, but none that a quorum has stored.
 - A lock, write or flush succeeds exactly if a quorum is sound. Under a lock, only the masters that it could read count.
 - The port marks exactly the nodes that are not sound.
 
