@@ -8,6 +8,7 @@ import hammer2_cluster as h2
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.tree.volume import entries_in
 from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Devices
 from hammer2_spec.vocabulary import BrefType
 from tests.support.store_kit import make, memory, reopen
@@ -90,7 +91,8 @@ def test_bad_directory_block_on_the_newest_master_does_not_stop_the_store(device
 
 
 @pytest.mark.slow
-def test_lagging_master_without_space_grows_and_keeps_its_vote(tmp_path):
+@pytest.mark.parametrize("injected", [None, notes.How.FULL])
+def test_lagging_master_without_space_grows_and_keeps_its_vote(tmp_path, injected):
     store = tmp_path / "store"
 
     def fill(content):
@@ -104,6 +106,7 @@ def test_lagging_master_without_space_grows_and_keeps_its_vote(tmp_path):
     fill(NEW)
     (tmp_path / "away").rename(store / "2.img")
     (store / "0.img").unlink()
+    notes.change(store, 2, injected)
     with h2.open(store, auto_resync=False) as cluster:
         assert not cluster.status().writable
         with pytest.raises(h2.NoQuorumError, match="node 2 has no room to catch up: replace it with a larger size"):

@@ -318,6 +318,16 @@ def test_concurrent_failure_injections_all_take_effect(store: Path, monkeypatch:
     assert [*kept(store)] == [*range(8)]
 
 
+@pytest.mark.slow
+def test_a_revived_master_does_not_inherit_an_injected_failure(tmp_path: Path) -> None:
+    store = tmp_path / "store"
+    good("init", store, "--masters", "2", "--size", "1M")
+    good("put", store, "-", "file", stdin=b"content")
+    good("fail", store, "1", "--how", "read")
+    good("replace", store, "1")
+    assert good("get", store, "file") == b"content"
+
+
 @pytest.mark.claims("C81", "C97")
 def test_a_medium_is_replaced_though_another_one_has_a_bad_block(store: Path) -> None:
     content = bytes(range(256)) * 100
