@@ -17,6 +17,7 @@ from hammer2_cluster.original import snapshot as snapshots
 from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
+from hammer2_oracle.conform.searching import BACKEND
 from hammer2_oracle.operations.kind import KIND, STORED, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
@@ -210,9 +211,9 @@ def test_random_operations_on_clusters_with_shared_chains_obey_the_rules() -> No
 
     GIVEN.clear()
     PERFORMED.clear()
-    run_state_machine_as_test(
-        Clients, settings=settings(stateful_step_count=60, max_examples=max(60, settings().max_examples // 2))
-    )
+    # With the default backend, the operations that are reached would depend on the loaded modules.
+    limits = settings(stateful_step_count=60, max_examples=max(60, settings().max_examples // 2), backend=BACKEND)
+    run_state_machine_as_test(Clients, settings=limits)
     assert len(GIVEN) > len(QUESTIONS), "hardly any faults"
     assert len(PERFORMED) > len(OPERATIONS) - 5, "hardly any operation"
 
