@@ -5,6 +5,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+import z3
+
 from hammer2_proofs.engines.interpreter import limits
 from hammer2_proofs.engines.interpreter.circuit import FALSE, Condition, atom, both, either, same
 from hammer2_proofs.engines.interpreter.comparisons import aligned
@@ -168,8 +170,13 @@ class Operators(Containers):
             return Number(number.term - term_of(self._masked(operator.and_, number, ~mask)))
         if mask > 0xFF and not mask & (mask + 1):
             return Number(number.term % (mask + 1))
-        places = range(mask.bit_length() + 1)
-        return Word([atom(number.term / (1 << place) % 2 == 1) if mask >> place & 1 else FALSE for place in places])
+        # One division, and then subtractions. With a division for each bit, z3 may not see that equal numbers agree.
+        bits, rest = [FALSE], number.term % (1 << mask.bit_length())
+        for place in reversed(range(mask.bit_length())):
+            is_set = rest >= 1 << place
+            bits.insert(0, atom(is_set) if mask >> place & 1 else FALSE)
+            rest = z3.If(is_set, rest - (1 << place), rest)
+        return Word(bits)
 
     def invert(self, value: Value) -> Value:
         """Return ``~value``."""
