@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from functools import lru_cache, partial
+from functools import lru_cache
 from typing import Final
 
 import z3
@@ -14,6 +14,7 @@ type Condition = int
 TRUE: Final[Condition] = 1
 FALSE: Final[Condition] = -1
 SIMPLIFYING_SECONDS: Final = 20
+WISH_SECONDS: Final = 1
 
 _nodes: Final[list[frozenset[Condition] | z3.BoolRef]] = [frozenset(), frozenset()]
 _numbers: Final[dict[object, Condition]] = {frozenset(): TRUE}
@@ -195,12 +196,11 @@ def first_possible(
 def plainest(model: Model, conditions: Iterable[Condition], wishes: Sequence[Condition]) -> Model:
     """Improve a model, so that it meets each wish which the earlier ones allow. Try all at once, and else each half."""
     solver = _solver_for([*conditions], MOSTLY_BOOLEAN)
-    solver.set(timeout=1000, ctrl_c=False)
     waiting, deadline = [[*map(term, wishes)]], time.process_time() + SIMPLIFYING_SECONDS
     while waiting and time.process_time() < deadline:
         tried = waiting.pop()
-        if solver.check(*tried) == z3.sat:
-            model = Model(partial(solver.model().eval, model_completion=True))
+        if callable(found := search(solver, WISH_SECONDS, *tried)):
+            model = Model(found)
             solver.add(*tried)
         elif half := len(tried) // 2:
             waiting += [tried[half:], tried[:half]]
