@@ -13,11 +13,11 @@ from tests.plain.wrong_copies import MISREADABLE_COPIES, WRONG_COPIES, edited_co
 
 pytestmark = pytest.mark.slow
 
-BEYOND_ANY_SEARCH = {"the-hundredth-write-is-not-copied"}
+BEYOND_ANY_SEARCH = {"the-hundredth-write-is-not-copied", "flush-keeps-one-byte-of-an-error"}
 IN_CI = {
     *("flush-reads-the-marks-once", "mount-needs-all-masters", "mount-is-naive", "resync-tries-one-source"),
     *("modsync-does-not-copy-an-inode", "lock-votes-before-it-loads", "unlock-releases-six-slots"),
-    "mount-compares-one-byte-of-the-tid",
+    *("mount-compares-one-byte-of-the-tid", "flush-takes-an-error-for-flags"),
 }
 
 

@@ -87,7 +87,7 @@ class _Recorder:
         if name.endswith("_tid"):
             self.events[position] += f" = {tid_text(result)}"
         elif result:
-            self.events[position] += " = an error"
+            self.events[position] += f" = error {result}"
         return result
 
     def function(self, name: str, function: Callable[..., int], *arguments: object, **named: object) -> int:
@@ -173,5 +173,5 @@ def _effects(events: list[str]) -> Counter[str]:
     return Counter(
         re.sub(r"source \d, ", "", event)
         for event in events
-        if not (event.startswith(("root_tid", "volume_tid", "retire", " ")) or event.endswith("= an error"))
+        if not (event.startswith(("root_tid", "volume_tid", "retire", " ")) or " = error " in event)
     )

@@ -37,14 +37,14 @@ SMALL = range(-1, 17)
 class Containers(Comparisons):
     """The layer of subscripts. Its methods take leaves for the container."""
 
-    def small(self, value: Value) -> Value:
+    def small(self, value: Value, use: str = "an unknown index, length or shift") -> Value:
         """Turn the unknown numbers of a value into choices among constants."""
 
         def of_leaf(leaf: Value) -> Value:
             if not isinstance(leaf, (Number, Word)):
                 return leaf
             cases = [(self.compare(operator.eq, leaf, number), number) for number in SMALL]
-            self.refuse_if(-any_of(cases), f"an unknown index, length or shift outside {SMALL[0]} to {SMALL[-1]}")
+            self.refuse_if(-any_of(cases), f"{use} outside {SMALL[0]} to {SMALL[-1]}")
             return self.join(cases)
 
         return self.each(of_leaf, value)

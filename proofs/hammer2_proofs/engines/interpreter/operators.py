@@ -143,7 +143,8 @@ class Operators(Containers):
         if isinstance(one, int) and (function in ON_BITS or function is operator.mul):
             one, other = other, one
         if not isinstance(other, int):
-            return self.each(partial(self._operate, function), one, self.small(other))
+            use = f"the operator {function.__name__.rstrip('_')} with an unknown right side"
+            return self.each(partial(self._operate, function), one, self.small(other, use))
         if function in ON_BITS:
             return self._masked(function, one, int(other))
         if function is operator.mul:

@@ -5,6 +5,9 @@ The interpreter turns the text of a step into conditions for all its *endings*: 
 
 A *template* is a state whose values are unknowns, so it stands for all states at once. ``misfits`` adds the endings in
 which a step leaves a state that the template cannot express, because the next step would not be proved for that state.
+
+A *condition* is a number, and ``-condition`` is its negation. ``solve`` returns a model of conditions, or None.
+run.py calls ``prove`` for each step, family and number of nodes.
 """
 
 import inspect
@@ -26,8 +29,8 @@ from hammer2_proofs.plain.sequences.theorem import WITH_A_LOCK, WITHOUT_A_LOCK, 
 START: Final = "start"
 COVERAGE_SLOTS: Final = 2
 """Two nodes reach every function that more would, and cost little."""
-OPTIONS: Final = (("relevancy", 0), ("arith.solver", 2))
-"""The older solver for arithmetic is the quicker one on these queries, which only compare numbers."""
+EXCLUDING: Final = (("relevancy", 0), ("arith.solver", 2))
+"""The older solver for arithmetic excludes endings sooner. Asked for a model, it may search the tids without end."""
 
 
 class Induction:
@@ -41,7 +44,8 @@ class Induction:
         self._template = self._new_template()
         self._chances: list[Chance] = []
         self._interpreter = Counting({Nodes.happens: self._happens}, slots)
-        self._interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}  # their bodies run here too
+        # The goals on the votes prove the contracts of these functions. Their bodies run here too.
+        self._interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}
 
     def prove(self, name: str, seconds: float) -> str | None:
         """Prove the start or a step. Return None, or a program that breaks the theorem. Raises Undecided."""
@@ -63,18 +67,21 @@ class Induction:
 
     def _prove_step(self, name: str) -> str | None:
         step, template = getattr(Client, name), self._template
+        # All templates have the same unknowns, so these are three copies of one state. The step changes the last.
         before, assumed, after = (each.any_state() for each in (self._new_template(), self._new_template(), template))
         arguments = [template.any_argument(parameter) for parameter in [*inspect.signature(step).parameters][1:]]
 
+        # Assume that the step is allowed, and that the check of the invariant has none of its endings.
         is_locked = any_of([(when, file) for when, file in options(assumed.file) if file is not None])
         known = [is_locked if name in WITH_A_LOCK else -is_locked if name in WITHOUT_A_LOCK else TRUE]
         for ending in self._endings(check_invariant, assumed):
             if isinstance(ending, Refusal):  # it must not exclude a state, as an assertion does
                 self._first(known, [ending])
             known.append(-ending.when)
-        if not solve(known, self._seconds, OPTIONS):
+        if not solve(known, self._seconds):  # such a proof would be vacuous
             raise AssertionError("no state has the invariant")
 
+        # Take the step, and check the invariant again. The lemmas are about the sets that these runs count.
         endings = self._endings(step, after, *arguments) + self._endings(check_invariant, after)
         endings += misfits(before, after, "client")
         known += self._interpreter.lemmas(template.masters)
@@ -83,19 +90,20 @@ class Induction:
             if self._slots <= COVERAGE_SLOTS:
                 self._note_the_reached_lines(known)
             return None
+        # Ask for a run that gets as far as this ending.
         known += [*(-ending.when for ending in endings[: endings.index(found)]), found.when]
         return Counterexample(name, template, before, arguments, self._chances, found).report(known, self._seconds)
 
     def _note_the_reached_lines(self, known: list[Condition]) -> None:
         """The interpreter also visits branches that no run can take, and a proof says nothing about those."""
         visits = [visit for visit in self._interpreter.visited if self._port.has(visit[0])]
-        while model := solve([*known, either(*[path for _, _, path in visits])], self._seconds, OPTIONS):
+        while model := solve([*known, either(*[path for _, _, path in visits])], self._seconds):
             self.reached |= {(file, line) for file, line, path in visits if model.holds(path)}
             visits = [visit for visit in visits if visit[:2] not in self.reached]
 
     def _first(self, known: list[Condition], endings: list[Ending]) -> Ending | None:
         """Return the first ending that a run can have. Raises Unfit if that is a refusal."""
-        position = first_possible(known, [ending.when for ending in endings], self._seconds, OPTIONS)
+        position = first_possible(known, [ending.when for ending in endings], self._seconds, EXCLUDING)
         if position is not None and isinstance(endings[position], Refusal):
             refusal = endings[position]
             raise self._port.outside_the_dialect(refusal.file, refusal.line, refusal.cause)
@@ -105,6 +113,7 @@ class Induction:
         return Template(self._family, self._slots)
 
     def _happens(self, interpreter: Counting, _nodes: Value, fault: Value, slot: Value) -> Value:
+        """Stand in for ``Nodes.happens``. Each fault that is possible gets a new unknown."""
         self._chances.append(Chance(interpreter.path, self._template.bit(), fault, slot))
         return boolean(self._chances[-1].answer)
 

@@ -47,8 +47,7 @@ class Template(Unknowns):
         """The condition that each node is a master."""
         self._letters: list[tuple[Number, Number]] = []
         self._tids: list[Number] = []
-        self._spared: list[Condition] = []
-        """For each fault that a node may have had, the condition that it has not."""
+        self._as_at_the_start: list[Condition] = []
 
     def any_content(self, kind: type = bytes) -> Value:
         """Return a block with one number in its flags, and another in all other bytes.
@@ -86,7 +85,12 @@ class Template(Unknowns):
         nodes.file_type, nodes.root.error = self._file_type, self.one_of(*ERRORS)
         pfs.tid, nodes.volume_tids = self.any_tid(), [self.any_tid() for _ in slots]
         pfs.behind, client.sound, client.unread, client.renewed = (self.subset(slots) for _ in range(4))
-        self._spared = [-when for when, _ in client.unread.entries] + [when for when, _ in client.sound.entries]
+        usual_errors, nodes.errors = nodes.errors, [self.number() for _ in slots]
+        self._as_at_the_start = [
+            *(atom(error.term == usual) for error, usual in zip(nodes.errors, usual_errors, strict=True)),
+            *(-is_unread for is_unread, _ in client.unread.entries),
+            *(is_sound for is_sound, _ in client.sound.entries),
+        ]
         client.keepers, client.electors = self.subset(slots), self.subset(slots)
         client.attempted, client.expected, client.durable, client.obsolete = (self.any_content() for _ in range(4))
 
@@ -122,7 +126,7 @@ class Template(Unknowns):
     def plain(self) -> list[Condition]:
         """Return conditions that make a counterexample easy to reach and to read, the most important first."""
         wishes = [*self.masters, options(self._stored_count)[len(self._slots)][0], options(self._file_type)[0][0]]
-        wishes += self._spared
+        wishes += self._as_at_the_start
         for letter, flags in self._letters:
             wishes += [atom(flags.term == OpFlag.DIRECTDATA), both(atom(letter.term >= 1), atom(letter.term <= 9))]
         return wishes + [both(atom(tid.term % EPOCH <= 9), atom(tid.term <= 9 * EPOCH)) for tid in self._tids]

@@ -12,6 +12,7 @@ def check_invariant(client: Client) -> None:
     """Check the theorem and its reasons."""
     client.check()
     assert client.masters(), "there must be a master"
+    assert all(error > 0 for error in client.nodes.errors), "a failed call must return an error"
     check_disks(client)
     check_epochs(client)
     check_sound_nodes(client)

@@ -67,6 +67,8 @@ class Nodes:
         """The tid in each volume header. No copy replaces it."""
         self.buffers = [FIRST_CONTENT for _ in roles]
         self.files = [self._new_file(slot) for slot in self.slots]
+        self.errors = [slot + 1 for slot in self.slots]
+        """The error with which each node fails. They differ, and the proof takes any positive numbers in each step."""
 
         # The rest is a record for the theorem. The port never sees it.
         self.faults: list[set[Fault]] = [set() for _ in roles]
@@ -189,7 +191,7 @@ class Nodes:
             chain.flags |= ChainFlag.MODIFIED
             self.buffers[slot] = JUNK
         if self.fails(slot, Fault.MODIFY):
-            chain.data, chain.error = None, Error.IO
+            chain.data, chain.error = None, Error.IO if self.errors[slot] == Error.IO else Error.CHECK
 
     # The calls of Disks
 
@@ -197,24 +199,25 @@ class Nodes:
         """Store the file if it is modified. Only then do its tid and that of the root change."""
         assert tid > self.disks[slot].tid, "a flush needs a new tid"
         if slot in self.wait():
-            return Error.IO  # the duty of a chain layer
+            return self.errors[slot]  # the duty of a chain layer
         if self.fails(slot, Fault.FLUSH):
             self.buffers[slot] = self.disks[slot].content
-            return Error.IO
+            return self.errors[slot]
         file = self.files[slot]
         if file.flags & ChainFlag.MODIFIED:
             self.store(slot, Disk(tid, tid, self.buffers[slot]))
             file.flags &= ~ChainFlag.MODIFIED
             file.bref.mirror_tid = tid
             self.root_of(slot).bref.mirror_tid = tid
-        return Error.IO if self.fails(slot, Fault.FLUSH_REPLY) else 0
+        return self.errors[slot] if self.fails(slot, Fault.FLUSH_REPLY) else 0
 
     def copy(self, source: int, slot: int) -> int:
         """Copy a whole disk."""
         assert source != slot, "a copy needs two nodes"
         self.wait()
-        if self.fails(source, Fault.COPY) or self.fails(slot, Fault.COPY):
-            return Error.IO
+        for node in (source, slot):
+            if self.fails(node, Fault.COPY):
+                return self.errors[node]
         self.store(slot, self.disks[source])
         return 0
 
@@ -222,7 +225,7 @@ class Nodes:
         """Build a node's chains and its buffer from its disk."""
         self.wait()
         if self.fails(slot, Fault.REMOUNT):
-            return Error.IO
+            return self.errors[slot]
         self.root_of(slot).error = self.files[slot].error = Error.IO  # see ``retire``
         self.files[slot] = self._new_file(slot)
         self.buffers[slot] = self.disks[slot].content
@@ -247,9 +250,9 @@ class Nodes:
         assert tid > self.volume_tids[slot], "a promise must raise the volume's tid"
         self.wait()
         if self.fails(slot, Fault.PROMISE):
-            return Error.IO
+            return self.errors[slot]
         self.volume_tids[slot] = tid
-        return Error.IO if self.fails(slot, Fault.PROMISE_REPLY) else 0
+        return self.errors[slot] if self.fails(slot, Fault.PROMISE_REPLY) else 0
 
     def restamp(self, slot: int, tid: int) -> int:
         """Give the root a new tid. The file keeps its own."""
@@ -257,10 +260,10 @@ class Nodes:
         assert tid > disk.tid, "a restamp needs a new tid"
         self.wait()
         if self.fails(slot, Fault.RESTAMP):
-            return Error.IO
+            return self.errors[slot]
         self.store(slot, Disk(tid, disk.file_tid, disk.content))
         self.root_of(slot).bref.mirror_tid = tid
-        return Error.IO if self.fails(slot, Fault.RESTAMP_REPLY) else 0
+        return self.errors[slot] if self.fails(slot, Fault.RESTAMP_REPLY) else 0
 
     def store(self, slot: int, disk: Disk) -> None:
         """Write a version, and the volume header that leads to it."""

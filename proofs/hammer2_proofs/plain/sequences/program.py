@@ -23,7 +23,7 @@ ON_A_NODE: Final = ("resync", "disconnect", "stop", "revive", "scramble", "raise
 
 STEP_SECONDS: Final = 5
 """The CPU time for one step, which takes milliseconds unless it has an endless loop."""
-LEGEND: Final = "# A fault is (node, kind, n), and comes at its nth chance in that step."
+LEGEND: Final = "# A fault is (node, kind, n), and comes at its nth chance in that step. The error is node + 1."
 
 Plan = tuple[tuple[int, str, int], ...]
 """The faults of one step. (1, "disconnects", 2) says that node 1 disconnects at its second chance to do so."""
@@ -220,6 +220,8 @@ def drawn(client: Client) -> Iterator[str]:
             f"disk {_content(disk.content)} at tid {tid_text(disk.tid)}",
             f"volume tid {tid_text(nodes.volume_tids[slot])}",
         ]
+        if nodes.errors[slot] != slot + 1:  # only z3 chooses other errors
+            words.append(f"fails with error {nodes.errors[slot]}")
         yield f"  node {slot}  {', '.join(words)}"
 
 
