@@ -68,7 +68,7 @@ class Nodes:
         self.buffers = [FIRST_CONTENT for _ in roles]
         self.files = [self._new_file(slot) for slot in self.slots]
         self.errors = [slot + 1 for slot in self.slots]
-        """The error with which each node fails. They differ, and the proof takes any positive numbers in each step."""
+        """Each node's error in the calls of ``Disks``. They differ, and the proof takes any positive numbers."""
 
         # The rest is a record for the theorem. The port never sees it.
         self.faults: list[set[Fault]] = [set() for _ in roles]
@@ -190,8 +190,8 @@ class Nodes:
         if not chain.flags & ChainFlag.MODIFIED:
             chain.flags |= ChainFlag.MODIFIED
             self.buffers[slot] = JUNK
-        if self.fails(slot, Fault.MODIFY):
-            chain.data, chain.error = None, Error.IO if self.errors[slot] == Error.IO else Error.CHECK
+        if self.fails(slot, Fault.MODIFY):  # it may have had to load the old block
+            chain.data, chain.error = None, Error.CHECK if self.happens(Fault.CHECK, slot) else Error.IO
 
     # The calls of Disks
 

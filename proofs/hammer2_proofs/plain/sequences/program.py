@@ -23,7 +23,7 @@ ON_A_NODE: Final = ("resync", "disconnect", "stop", "revive", "scramble", "raise
 
 STEP_SECONDS: Final = 5
 """The CPU time for one step, which takes milliseconds unless it has an endless loop."""
-LEGEND: Final = "# A fault is (node, kind, n), and comes at its nth chance in that step. The error is node + 1."
+LEGEND: Final = "# A fault is (node, kind, n), and comes at its nth chance in that step. A disk's error is node + 1."
 
 Plan = tuple[tuple[int, str, int], ...]
 """The faults of one step. (1, "disconnects", 2) says that node 1 disconnects at its second chance to do so."""
