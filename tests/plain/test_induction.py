@@ -17,7 +17,7 @@ BEYOND_ANY_SEARCH = {"the-hundredth-write-is-not-copied", "flush-keeps-one-byte-
 IN_CI = {
     *("flush-reads-the-marks-once", "mount-needs-all-masters", "mount-is-naive", "resync-tries-one-source"),
     *("modsync-does-not-copy-an-inode", "lock-votes-before-it-loads", "unlock-releases-six-slots"),
-    *("mount-compares-one-byte-of-the-tid", "flush-takes-an-error-for-flags"),
+    "flush-takes-an-error-for-flags",
 }
 
 

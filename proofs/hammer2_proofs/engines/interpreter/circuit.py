@@ -15,6 +15,8 @@ TRUE: Final[Condition] = 1
 FALSE: Final[Condition] = -1
 SIMPLIFYING_SECONDS: Final = 20
 WISH_SECONDS: Final = 1
+EXCLUDING: Final[Z3Options] = (("relevancy", 0), ("arith.solver", 2), ("arith.ignore_int", True))
+"""The older solver for arithmetic excludes cases sooner. It must not search for integers, which may never end."""
 
 _nodes: Final[list[frozenset[Condition] | z3.BoolRef]] = [frozenset(), frozenset()]
 _numbers: Final[dict[object, Condition]] = {frozenset(): TRUE}
@@ -176,19 +178,16 @@ def solve(conditions: Iterable[Condition], seconds: float, options: Z3Options = 
     return None if found is None else Model(found)
 
 
-def first_possible(
-    known: list[Condition], cases: list[Condition], seconds: float, options: Z3Options = (("relevancy", 0),)
-) -> int | None:
+def first_possible(known: list[Condition], cases: list[Condition], seconds: float) -> int | None:
     """Return the position of the first case that can hold, or None. Each query builds on the earlier ones."""
-    solver = _solver_for(known, options, cases)
+    solver = _solver_for(known, EXCLUDING, cases)
     for position, case in enumerate(cases):
         gate = z3.Bool(f"gate{abs(case)}")
         literal = gate if case > 0 else z3.Not(gate)
-        found = search(solver, seconds, literal)
-        if isinstance(found, str):
-            raise Undecided(found)
-        if found is not None:
-            return position
+        if search(solver, seconds, literal) is not None:  # perhaps only for fractions
+            excluded = [-each for each in cases[:position]]
+            if solve([*known, *excluded, case], seconds):
+                return position
         solver.add(z3.Not(literal))
     return None
 

@@ -29,8 +29,6 @@ from hammer2_proofs.plain.sequences.theorem import WITH_A_LOCK, WITHOUT_A_LOCK, 
 START: Final = "start"
 COVERAGE_SLOTS: Final = 2
 """Two nodes reach every function that more would, and cost little."""
-EXCLUDING: Final = (("relevancy", 0), ("arith.solver", 2))
-"""The older solver for arithmetic excludes endings sooner. Asked for a model, it may search the tids without end."""
 
 
 class Induction:
@@ -103,7 +101,7 @@ class Induction:
 
     def _first(self, known: list[Condition], endings: list[Ending]) -> Ending | None:
         """Return the first ending that a run can have. Raises Unfit if that is a refusal."""
-        position = first_possible(known, [ending.when for ending in endings], self._seconds, EXCLUDING)
+        position = first_possible(known, [ending.when for ending in endings], self._seconds)
         if position is not None and isinstance(endings[position], Refusal):
             refusal = endings[position]
             raise self._port.outside_the_dialect(refusal.file, refusal.line, refusal.cause)
