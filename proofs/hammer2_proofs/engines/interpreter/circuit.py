@@ -8,14 +8,15 @@ from typing import Final
 
 import z3
 
-from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, Z3Options, search
+from hammer2_proofs.engines.smt.obligations import Z3Options, search
 
 type Condition = int
 TRUE: Final[Condition] = 1
 FALSE: Final[Condition] = -1
 SIMPLIFYING_SECONDS: Final = 20
 WISH_SECONDS: Final = 1
-EXCLUDING: Final[Z3Options] = (("relevancy", 0), ("arith.solver", 2), ("arith.ignore_int", True))
+EXACT: Final[Z3Options] = (("relevancy", 0),)
+EXCLUDING: Final[Z3Options] = (*EXACT, ("arith.solver", 2), ("arith.ignore_int", True))
 """The older solver for arithmetic excludes cases sooner. It must not search for integers, which may never end."""
 
 _nodes: Final[list[frozenset[Condition] | z3.BoolRef]] = [frozenset(), frozenset()]
@@ -169,7 +170,7 @@ def _solver_for(conditions: list[Condition], options: Z3Options, later: Iterable
     return solver
 
 
-def solve(conditions: Iterable[Condition], seconds: float, options: Z3Options = (("relevancy", 0),)) -> Model | None:
+def solve(conditions: Iterable[Condition], seconds: float, options: Z3Options = EXACT) -> Model | None:
     """Return a model of all these conditions, or None if there is none. Raises Undecided after so much CPU time."""
     conditions = [*conditions]
     found = None if FALSE in conditions else search(_solver_for(conditions, options), seconds)
@@ -194,7 +195,7 @@ def first_possible(known: list[Condition], cases: list[Condition], seconds: floa
 
 def plainest(model: Model, conditions: Iterable[Condition], wishes: Sequence[Condition]) -> Model:
     """Improve a model, so that it meets each wish which the earlier ones allow. Try all at once, and else each half."""
-    solver = _solver_for([*conditions], MOSTLY_BOOLEAN)
+    solver = _solver_for([*conditions], EXACT)
     waiting, deadline = [[*map(term, wishes)]], time.process_time() + SIMPLIFYING_SECONDS
     while waiting and time.process_time() < deadline:
         tried = waiting.pop()
