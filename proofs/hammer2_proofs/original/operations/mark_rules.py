@@ -46,14 +46,19 @@ class MarkRules:
             byte = 0  # the model fills a new chain with either, and the released cases of conform keep that
         return -1 if chain is self._model.node_of(chain).root else chain.bref.key, chain.bytes, byte
 
+    def _key(self, chain: Chain) -> int:
+        """Return the key of an element. A detached one has its first key, whatever an undone move has left in it."""
+        first = self._first.get(chain)
+        return first[0] if first and chain.parent is None else chain.bref.key
+
     def _writes_on(self, node: Node) -> set[Hashable]:
         """Return the first and the present state of each changed element, unless another client has removed it."""
         removed = {chain.bref.key for chain in self._model.removed_by_others}
         return {
             (self._first.get(chain), self._state(chain))
             for chain in node.chains
-            if chain.bref.type != BrefType.INDIRECT and chain.pmp is self._model.pfs and chain.bref.key not in removed
-            if self._first.get(chain) != self._state(chain)
+            if chain.bref.type != BrefType.INDIRECT and chain.pmp is self._model.pfs
+            if self._key(chain) not in removed and self._first.get(chain) != self._state(chain)
         }
 
     def of_the_nodes(self) -> Iterator[tuple[str, str]]:
