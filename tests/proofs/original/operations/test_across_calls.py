@@ -496,18 +496,16 @@ def test_another_client_may_delete_two_unread_elements_of_one_key_but_no_third_m
 
 
 def test_an_undone_move_leaves_the_nodes_alike_after_another_client_has_deleted_the_entry_on_one():
-    def move_without_a_quorum():
-        state = OperationsMachine()
-        state.begin(seed=0, world="three masters, the first lacks a key", bad=0)
-        state.open(shared=False)
-        state.lookup(beg=2, nolock=False, stale=None)
-        state.close_and_keep_the_child()
-        state.copy()
-        state.with_faults({"node 2: wait for a lock": "deleted"}).open(shared=False)
-        state.lookup(beg=2, nolock=False, stale=None)
-        state.with_faults({"node 1: create": "no space"}).delete(then="move", key=14)
-        return state.client.model
+    state = OperationsMachine()
+    state.begin(seed=0, world="three masters, the first lacks a key", bad=0)
+    state.open(shared=False)
+    state.lookup(beg=2, nolock=False, stale=None)
+    state.close_and_keep_the_child()
+    state.copy()
+    state.with_faults({"node 2: wait for a lock": "deleted"}).open(shared=False)
+    state.lookup(beg=2, nolock=False, stale=None)
+    state.with_faults({"node 1: create": "no space"}).delete(then="move", key=14)
 
-    model = move_without_a_quorum()
+    model = state.client.model
     attached = [{chain.bref.key for chain in node.chains if chain.parent} for node in model.nodes]
     assert ([keys & {2, 14} for keys in attached], model.pfs.behind) == ([set()] * 3, {2})
