@@ -125,7 +125,7 @@ def test_blocks_are_synced_before_their_header_is_written(tmp_path) -> None:
         assert all(isinstance(entries[n - 1], Sync) for n in places)
 
 
-@pytest.mark.long
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [2, 3])
 def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(tmp_path, nodes: int) -> None:
     journal, chance, files = SharedJournal(created(tmp_path, nodes)), random.Random(nodes), Files()

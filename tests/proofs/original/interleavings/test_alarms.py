@@ -1,4 +1,4 @@
-"""The search of short sequences, and the states in which the reference and its invariants must agree."""
+"""The states in which the reference and its invariants must agree."""
 
 from contextlib import closing
 from itertools import count, product
@@ -55,6 +55,22 @@ def test_a_bare_majority_heals_after_a_commit_that_missed_a_late_master(masters,
         assert cluster.nodes[0].state is NodeState.OUT_OF_SYNC
         assert cluster.resync(0)
         assert cluster.lock().data == b"new"
+
+
+def test_the_machine_reports_a_node_in_sync_that_a_failed_session_has_left_ahead():
+    machine = InterleavingMachine()
+    machine.start(Bounds())
+    bug = Edit("hammer2_cluster.reference.stepping:SteppedEngine.is_in_sync", "as_far >= majority(setup)", "True")
+    with closing(machine.cluster), injected(bug):
+        for node in (0, 1):
+            machine.fail(node=node, during="blocks")
+        machine.lock(client=1)
+        machine.unlock(client=1)  # otherwise it waits, and begins another session
+        machine.check()
+        for node in (0, 1):
+            machine.reconnect(node=node)
+        with pytest.raises(AssertionError, match="a_node_in_sync_is_at_the_quorums_tid"):
+            machine.check()
 
 
 def test_the_machine_reports_a_node_in_sync_that_needs_a_copy():
