@@ -277,7 +277,7 @@ def is_below(guard: Cluster, cluster: Cluster) -> bool:
 
 
 def rename(below: Filesystem, source: Cluster, key: int, target: Cluster, new_key: int) -> None:
-    """Move an entry to a free key of the same or another directory. If it finds no room there, put it back."""
+    """Move an entry to a free key of the same or another directory. After a refusal, it has its old key."""
     with Held(below) as held:
         if source is target:
             source_guard = target_guard = take_guard(held, source, EXCLUSIVE)
@@ -289,16 +289,8 @@ def rename(below: Filesystem, source: Cluster, key: int, target: Cluster, new_ke
 
         new_parent = find_room(held, target_guard, new_key)
         old_parent = copy_of(held, source_guard, EXCLUSIVE)
-        entry_guard = find_existing(held, old_parent, key, EXCLUSIVE)
-        check(topology.delete(below, old_parent, copy_of(held, entry_guard, EXCLUSIVE), 0))
-        if attach(held, new_parent, entry_guard, new_key):
-            attach(held, find_room(held, source_guard, key), entry_guard, key)
-            raise Refused
-
-
-def attach(held: Held, cparent: Cluster, entry_guard: Cluster, key: int) -> int:
-    """Insert a deleted entry, and return an error or 0. A refusal empties the cluster, so this uses a copy."""
-    return topology.rename(held.below, cparent, copy_of(held, entry_guard, EXCLUSIVE), 0, Blockref(key=key))
+        entry = find_existing(held, old_parent, key, EXCLUSIVE)
+        check(topology.move(below, old_parent, new_parent, entry, 0, Blockref(key=new_key)))
 
 
 def guard_both_paths(held: Held, source: Cluster, target: Cluster) -> tuple[Cluster, Cluster]:
