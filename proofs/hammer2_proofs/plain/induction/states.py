@@ -3,19 +3,33 @@
 The proof shows that no step leaves the template, so a mistake here cannot make it pass.
 """
 
-from copy import deepcopy
 from enum import Enum
 from typing import Any, Final
 
-from hammer2_plain.structures import EPOCH, OP_FLAGS
-from hammer2_proofs.engines.interpreter.circuit import Condition, atom, both
+from hammer2_plain.structures import Blockref, Chain, Cluster, Item
+from hammer2_proofs.engines.interpreter.circuit import Condition, atom, both, either, implies
 from hammer2_proofs.engines.interpreter.unknowns import Unknowns
 from hammer2_proofs.engines.interpreter.values import Bytes, Number, Value, adopted, new_set, options
-from hammer2_proofs.plain.sequences.nodes import Disk, Nodes
+from hammer2_proofs.plain.sequences.chains import FRONT, OP_FLAGS
+from hammer2_proofs.plain.sequences.media import (
+    DIRECTORIES,
+    EMPTY,
+    EPOCH,
+    KINDS,
+    PLACES,
+    Disk,
+    Entry,
+    Kind,
+    Place,
+    Record,
+    State,
+)
+from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_proofs.plain.sequences.theorem import Client
-from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefType, ChainFlag, ClusterFlag, Error, OpFlag, PfsType
+from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, ChainFlag, ClusterFlag, Error, PfsType
 
-FILE_TYPES: Final = (BrefType.DATA, BrefType.INODE)
+TYPES: Final = sorted({kind.type for kind in KINDS.values()})
+SIZES: Final = sorted({kind.bytes for kind in KINDS.values()})
 ERRORS: Final = (0, Error.IO, Error.CHECK, Error.INCOMPLETE)
 SYNCED: Final = (0, ClusterFlag.MSYNCED, ClusterFlag.SSYNCED, ClusterFlag.MSYNCED | ClusterFlag.SSYNCED)
 STORED_COUNTS: Final = range(MAXCLUSTER + 2)
@@ -35,98 +49,150 @@ ACCESS: Final = {
 
 
 class Template(Unknowns):
-    """The unknowns for so many nodes of one family."""
+    """The unknowns for so many nodes of one family, and so many places."""
 
-    def __init__(self, family: Family, slots: int) -> None:
+    def __init__(self, family: Family, slots: int, places: int) -> None:
         super().__init__()
         self._family, self._slots = family, range(slots)
         self._roles = [self.one_of(*family.value) for _ in self._slots]
         self._stored_count = self.one_of(*STORED_COUNTS)
-        self._file_type = self.one_of(*FILE_TYPES)
+        self._kind = Kind(self.one_of(*TYPES), self.one_of(*SIZES))
+        self._places = tuple(Place(self.one_of(*DIRECTORIES), self.number()) for _ in range(places))
         self.masters = [options(role)[0][0] for role in self._roles]
         """The condition that each node is a master."""
-        self._letters: list[tuple[Number, Number]] = []
+        self._bytes: list[Number] = []
         self._tids: list[Number] = []
         self._as_at_the_start: list[Condition] = []
-
-    def any_content(self, kind: type = bytes) -> Value:
-        """Return a block with one number in its flags, and another in all other bytes.
-
-        The numbers have no bound, so there are enough contents for any number of writes.
-        """
-        letter, flags = self.number(), self.number()
-        self._letters.append((letter, flags))
-        return Bytes([flags if place == OP_FLAGS else letter for place in range(INODE_BYTES)], kind)
-
-    def any_tid(self) -> Value:
-        """Return any integer."""
-        self._tids.append(self.number())
-        return self._tids[-1]
 
     def any_argument(self, parameter: str) -> Value:
         """Return any argument of a step."""
         if parameter == "content":
-            return self.any_content()
-        if parameter == "epoch":
+            return self._any_content()
+        if parameter in ("epoch", "key", "key_beg", "key_end"):
             return self.number()
-        return self.one_of(*{"node": self._slots, "after_a_restart": (True, False)}[parameter])
+        return self.one_of(*{"node": self._slots, "number": DIRECTORIES, "after_a_restart": (True, False)}[parameter])
 
-    def any_start(self, file_type: int) -> Any:
+    def any_start(self) -> Any:
         """Return a new client, which must be adopted yet."""
-        client: Any = Client(Nodes([self._family.value[0] for _ in self._slots], file_type))
+        roles = [self._family.value[0] for _ in self._slots]
+        client: Any = Client(Nodes(roles, self._kind, self._places), roles, self._stored_count)
         client.nodes.pfs.types, client.nodes.pfs.nmasters = self._roles, self._stored_count
-        client.keepers, client.electors = (new_set(dict(enumerate(self.masters))) for _ in range(2))
+        client.masters, client.keepers, client.electors = (new_set(dict(enumerate(self.masters))) for _ in range(3))
         return client
 
     def any_state(self) -> Value:
         """Return the template."""
-        client, slots = self.any_start(BrefType.DATA), self._slots
+        client, slots = self.any_start(), self._slots
         nodes, pfs = client.nodes, client.nodes.pfs
-        nodes.file_type, nodes.root.error = self._file_type, self.one_of(*ERRORS)
-        pfs.tid, nodes.volume_tids = self.any_tid(), [self.any_tid() for _ in slots]
-        pfs.behind, client.sound, client.unread, client.renewed = (self.subset(slots) for _ in range(4))
+        client.nmasters = self.one_of(*STORED_COUNTS)
+        for name in ("masters", "sound", "unlisted", "unread", "unkept", "keepers", "electors"):
+            setattr(client, name, self.subset(slots))
+        pfs.behind, nodes.lost = self.subset(slots), self.subset(slots)
+        pfs.tid, nodes.volume_tids = self._any_tid(), [self._any_tid() for _ in slots]
+        client.flushes, client.durable_time, nodes.time = self.number(), self.number(), self.number()
         usual_errors, nodes.errors = nodes.errors, [self.number() for _ in slots]
         self._as_at_the_start = [
             *(atom(error.term == usual) for error, usual in zip(nodes.errors, usual_errors, strict=True)),
-            *(-is_unread for is_unread, _ in client.unread.entries),
+            *(-is_failed for name in ("unlisted", "unread") for is_failed, _ in getattr(client, name).entries),
             *(is_sound for is_sound, _ in client.sound.entries),
         ]
-        client.keepers, client.electors = self.subset(slots), self.subset(slots)
-        client.attempted, client.expected, client.durable, client.obsolete = (self.any_content() for _ in range(4))
 
-        file, kept = nodes.kmalloc(), nodes.kmalloc()
-        for cluster in (file, kept):
-            cluster.pmp, cluster.nchains, cluster.refs = pfs, len(slots), 1
-            cluster.error, cluster.ddflag = self.one_of(*ERRORS), self.one_of(0, 1)
+        client.expected, client.durable = (
+            [self.one_of(None, self._any_content()) for _ in self._places] for _ in range(2)
+        )
+        client.number, client.place, client.content = self.one_of(*DIRECTORIES), self._any_place(), self._any_content()
+        client.is_deleted, client.is_found, client.has_second_reference = (self._any_bool() for _ in range(3))
+        nodes.allocated = self.one_of(0, 1, 2, 3)
+        for inode in nodes.inodes:
+            inode.error = self.one_of(*ERRORS)
+
+        directory, file, kept = (Cluster(pfs, refs=1, nchains=len(slots), array=[]) for _ in range(3))
         flags = [ClusterFlag.LOCKED | access | synced for access in ACCESS[self._family] for synced in SYNCED]
-        file.focus, file.flags = self.one_of(None, *slots), self.one_of(*flags)
-        client.file, client.kept = self.one_of(None, file), self.one_of(None, kept)
+        for cluster in (directory, file):
+            cluster.focus, cluster.flags = self.one_of(None, *slots), self.one_of(*flags)
+        for cluster in (directory, file, kept):
+            cluster.error = self.one_of(*ERRORS)
+        file.refs, file.ddflag, kept.ddflag = self.one_of(1, 2), self.one_of(0, 1), self.one_of(0, 1)
+        client.directory, client.file, client.kept = (self.one_of(None, each) for each in (directory, file, kept))
 
-        for slot, chain in enumerate(nodes.files):
-            nodes.disks[slot] = Disk(self.any_tid(), self.any_tid(), self.any_content())
-            nodes.buffers[slot] = self.any_content()
-            old = deepcopy(chain)  # from before a remount
-            old.parent.error = Error.IO
-            for each in (chain, old):
-                each.bref.type, each.error = self.one_of(*FILE_TYPES), self.one_of(0, Error.IO, Error.CHECK)
-                each.bref.mirror_tid, each.parent.bref.mirror_tid = self.any_tid(), self.any_tid()
-                each.flags, each.locks = self.one_of(0, ChainFlag.MODIFIED), self.one_of(0, 1)
-            chain.data = self.one_of(None, self.any_content(bytearray))
+        for slot in slots:
+            stored = tuple(self.one_of(None, self._any_entry(is_modified=False)) for _ in self._places)
+            nodes.disks[slot] = Disk(tuple(self._any_tid() for _ in DIRECTORIES), stored, self.number())
+            nodes.tables[slot] = [self.one_of(None, self._any_entry(self._any_bool())) for _ in self._places]
+            parents = [self._any_directory(record) for record in nodes.directories[slot]]
+            record = self._any_file(nodes, slot, parents)
+            nodes.older_files[slot] = self.one_of(None, record)
+            directory.array.append(Item(self.one_of(None, *parents)))
             for cluster in (file, kept):
-                cluster.array[slot].chain = self.one_of(None, chain, old)
+                cluster.array.append(Item(self.one_of(None, record.chain)))
         return adopted(client, {})
+
+    def _any_directory(self, record: Record) -> Chain:
+        chain = record.chain
+        record.references, chain.refs = self.one_of(1, 2), self.one_of(1, 2)
+        record.locks, chain.locks = self.one_of(0, 1), self.one_of(0, 1)
+        if record.state is not State.RETIRED:
+            record.entry = Entry(EMPTY, self._any_tid(), self._any_bool())
+            chain.bref.mirror_tid, chain.flags = self._any_tid(), self.one_of(0, ChainFlag.MODIFIED)
+            chain.error, chain.data = self.one_of(0, Error.IO), self.one_of(None, Bytes([], bytearray))
+        return chain
+
+    def _any_file(self, nodes: Nodes, slot: int, parents: list[Chain]) -> Record:
+        bref = Blockref(self.one_of(*TYPES), key=self.number(), mirror_tid=self._any_tid())
+        chain = Chain(bref, self.one_of(*SIZES), hmp=slot, pmp=nodes.pfs, parent=self.one_of(None, *parents))
+        chain.flags, chain.error = self.one_of(0, ChainFlag.MODIFIED), self.one_of(0, Error.IO, Error.CHECK)
+        chain.refs, chain.locks = self.one_of(1, 2, 3), self.one_of(0, 1)
+        chain.data = self.one_of(None, *map(self._any_data, SIZES))
+        entry, state = self._any_entry(self._any_bool()), self.one_of(*State)
+        return Record(chain, slot, False, self._any_place(), entry, state, self.one_of(1, 2, 3), self.one_of(0, 1))
+
+    def _any_data(self, size: int) -> Value:
+        front, flags, back = (self._any_byte() for _ in range(3))
+        cells = [front] * FRONT + [back] * (size - FRONT)
+        cells[OP_FLAGS] = flags
+        return Bytes(cells, bytearray)
+
+    def _any_entry(self, is_modified: Value) -> Entry:
+        return Entry(self._any_content(), self._any_tid(), is_modified)
+
+    def _any_content(self) -> Value:
+        return Bytes([self._any_byte(), self._any_byte()], bytes)
+
+    def _any_byte(self) -> Value:
+        self._bytes.append(self.number())
+        return self._bytes[-1]
+
+    def _any_tid(self) -> Value:
+        self._tids.append(self.number())
+        return self._tids[-1]
+
+    def _any_place(self) -> Value:
+        return self.one_of(*range(len(self._places)))
+
+    def _any_bool(self) -> Value:
+        return self.one_of(False, True)
+
+    def starts(self) -> list[Condition]:
+        """Return the conditions for a start: a master, a kind of file, and ascending places with keys of 64 bits."""
+        types, sizes = ({leaf: when for when, leaf in options(each)} for each in self._kind)
+        found = [either(*self.masters), either(*[both(types[kind.type], sizes[kind.bytes]) for kind in KINDS.values()])]
+        found += [both(atom(place.key.term >= 0), atom(place.key.term <= KEY_MAX)) for place in self._places]
+        for one, other in zip(self._places, self._places[1:], strict=False):
+            is_root, other_is_root = (options(each.directory)[0][0] for each in (one, other))
+            is_next_directory = both(is_root, -other_is_root)
+            found += [implies(other_is_root, is_root), either(is_next_directory, atom(one.key.term < other.key.term))]
+        return found
 
     def real(self) -> list[Condition]:
         """Return the conditions that contents are bytes, and that no tid is negative."""
-        cells = [cell.term for pair in self._letters for cell in pair]
-        return [atom(each >= 0) for each in [*cells, *(tid.term for tid in self._tids)]] + [
-            atom(each <= 255) for each in cells
-        ]
+        lower = [atom(each.term >= 0) for each in [*self._bytes, *self._tids]]
+        return lower + [atom(each.term <= 255) for each in self._bytes]
 
     def plain(self) -> list[Condition]:
         """Return conditions that make a counterexample easy to reach and to read, the most important first."""
-        wishes = [*self.masters, options(self._stored_count)[len(self._slots)][0], options(self._file_type)[0][0]]
-        wishes += self._as_at_the_start
-        for letter, flags in self._letters:
-            wishes += [atom(flags.term == OpFlag.DIRECTDATA), both(atom(letter.term >= 1), atom(letter.term <= 9))]
+        wishes = [*self.masters, options(self._stored_count)[len(self._slots)][0]]
+        wishes += [options(self._kind.type)[-1][0], options(self._kind.bytes)[0][0], *self._as_at_the_start]
+        for place, usual in zip(self._places, PLACES, strict=False):
+            wishes += [options(place.directory)[0][0], atom(place.key.term == usual.key), atom(place.key.term <= 9)]
+        wishes += [both(atom(byte.term >= 1), atom(byte.term <= 9)) for byte in self._bytes]
         return wishes + [both(atom(tid.term % EPOCH <= 9), atom(tid.term <= 9 * EPOCH)) for tid in self._tids]

@@ -1,53 +1,80 @@
 """Why the theorem holds: the start has these properties, and each step keeps them.
 
-A mistake here can make the proof fail, but cannot make it pass.
+A mistake here can make the proof fail, but cannot make it pass. Apart from the order of the keys, no line relates the
+entries in two places to each other. That is why a few places stand for a directory of any size.
 """
 
-from hammer2_plain.structures import EPOCH
+from typing import Any
+
+from hammer2_proofs.plain.sequences.media import DIRECTORIES, EPOCH, KINDS, RETIRED_DIRECTORY, Entry, Record, State
 from hammer2_proofs.plain.sequences.theorem import Client
-from hammer2_spec.vocabulary import CLUSTER_WROK, ChainFlag
+from hammer2_spec.vocabulary import CLUSTER_WROK, KEY_MAX, ChainFlag, Error, PfsType
 
 
 def check_invariant(client: Client) -> None:
-    """Check the theorem and its reasons."""
+    """Check the theorem and its reasons, between two steps."""
     client.check()
-    assert client.masters(), "there must be a master"
-    assert all(error > 0 for error in client.nodes.errors), "a failed call must return an error"
+    check_constants(client)
     check_disks(client)
     check_epochs(client)
     check_sound_nodes(client)
-    check_chains(client)
+    for node in client.nodes.slots:
+        check_directories(client, node)
+        check_file(client, node)
+    check_kept_cluster(client)
+    if client.directory is not None:
+        check_directory_lock(client)
     if client.file is not None:
-        check_lock(client)
+        check_file_lock(client)
     else:
-        assert not client.unread, "only a lock can fail to read"
+        assert not client.is_found, "only a locked file can be part of a scan"
+        assert not client.has_second_reference, "only a locked file has a second reference"
+
+
+def check_constants(client: Client) -> None:
+    """The port has the client's roles and count."""
+    nodes, places = client.nodes, client.nodes.places
+    assert client.masters, "there must be a master"
+    assert nodes.pfs.nmasters == client.nmasters, "the stored count of masters must not change"
+    for node in nodes.slots:
+        is_master = nodes.pfs.types[node] in (PfsType.MASTER, PfsType.SOFT_MASTER)
+        assert is_master == (node in client.masters), "a role must not change"
+    assert nodes.kind in KINDS.values(), "an inode has only one size"
+    assert all(error > 0 for error in nodes.errors), "a failed call must return an error"
+    assert all(0 <= place.key <= KEY_MAX for place in places), "a key has 64 bits"
+    assert all(places[number - 1] < places[number] for number in range(1, len(places))), "the places must ascend"
 
 
 def every_mount_hears(client: Client, nodes: set[int]) -> bool:
     """Return whether the voters of each mount include one of these nodes. Two quorums always meet."""
-    return nodes <= client.masters() and (client.is_quorum(nodes) or nodes == client.masters())
+    return nodes <= client.masters and (client.is_quorum(nodes) or nodes == client.masters)
 
 
 def check_disks(client: Client) -> None:
-    """The masters that stored the durable content outrank all contents which must not return."""
+    """The masters that stored the durable directories outrank all disks which must not return."""
     disks = client.nodes.disks
     assert every_mount_hears(client, client.keepers), "a quorum must have stored the durable content"
-    assert client.obsolete <= client.attempted, "a new write must be one that may return"
+    assert client.durable_time < client.nodes.time, "time must pass"
     for disk in disks:
-        if not client.may_return(disk.content):
+        assert disk.time < client.nodes.time, "time must pass"
+        if not client.may_return(disk):
             for node in sorted(client.keepers):
-                assert disks[node].tid > disk.tid, "a quorum must outrank each content that must not return"
+                assert disks[node].tid > disk.tid, "a quorum must outrank each disk that must not return"
         for other in disks:
-            assert disk.tid != other.tid or disk.file_tid == other.file_tid, "equal roots must have equal files"
+            if disk.tid == other.tid:
+                assert (disk.tids, disk.entries) == (other.tids, other.entries), "equal roots must have equal trees"
 
 
 def check_epochs(client: Client) -> None:
     """The voters of the last mount have promised every epoch in use, so the next mount passes all tids."""
     nodes = client.nodes
-    if client.is_soft():  # it reads all soft masters instead
+    if client.is_soft:  # it reads all soft masters instead
+        assert 0 <= nodes.pfs.tid <= client.flushes, "only a flush may use a tid"
         for disk in nodes.disks:
-            assert any(disk.tid <= nodes.disks[node].tid for node in client.masters()), "no slave may be ahead"
+            assert disk.tid <= client.flushes, "only a flush may use a tid"
+            assert any(disk.tid <= nodes.disks[node].tid for node in client.masters), "no slave may be ahead"
         return
+    assert nodes.pfs.tid % EPOCH <= client.flushes, "only a flush may use a tid"
     assert every_mount_hears(client, client.electors), "a quorum must have voted in the last mount"
     for node in sorted(client.electors):
         promised = nodes.volume_tids[node] // EPOCH
@@ -55,50 +82,151 @@ def check_epochs(client: Client) -> None:
         assert not client.sound or nodes.pfs.tid // EPOCH <= promised, "the client's epoch must be promised"
 
 
+def version(entry: Entry | None) -> tuple[int, bool] | None:
+    """Return what decides a block's tid after the next flush."""
+    return None if entry is None else (entry.tid, entry.is_modified)
+
+
+def versions(client: Client, node: int) -> list[tuple[int, bool] | None]:
+    """Return those of a node's directories and files."""
+    directories = [client.nodes.directories[node][number].entry for number in DIRECTORIES]
+    return [version(entry) for entry in [*directories, *client.nodes.tables[node]]]
+
+
 def check_sound_nodes(client: Client) -> None:
-    """The sound nodes have the highest tid of all disks, and the next flush stores the last write on all of them."""
+    """The sound nodes have the highest tid of all disks, and the next flush stores the same on all of them."""
     nodes = client.nodes
-    modified = {node for node in client.sound if nodes.files[node].flags & ChainFlag.MODIFIED}
-    assert not modified or modified == client.sound <= client.masters(), "a flush must not pass over a sound node"
     for node in sorted(client.sound):
         disk = nodes.disks[node]
-        assert client.may_return(client.expected), "the last write must be one that may return"
+        assert node not in nodes.lost, "a sound node must have its memory"
+        assert client.may_return(disk), "the disk of a sound node must be one that may return"
         assert all(other.tid <= disk.tid for other in nodes.disks), "a sound node must have the highest tid"
         assert disk.tid <= nodes.pfs.tid, "the next flush must get a new tid"
-        assert nodes.root_tid(node) == disk.tid, "a root must have the tid of its disk"
-        assert nodes.files[node].bref.mirror_tid == disk.file_tid, "a file must have the tid of its disk"
-        assert modified or disk.content == nodes.buffers[node] == client.expected, "a write must be flushed"
+        for number in DIRECTORIES:
+            assert nodes.directories[node][number].entry.tid == disk.tids[number], "a directory has its disk's tid"
+        for place, entry, stored in zip(nodes.places, nodes.tables[node], disk.entries, strict=True):
+            if entry is not None and stored is None:
+                assert nodes.directories[node][place.directory].entry.is_modified, "an insertion modifies its table"
+        assert node in client.masters or not nodes.changed_directories(node), "a flush must not pass over a slave"
+        for other in sorted(client.sound):
+            assert other >= node or versions(client, node) == versions(client, other), "a block must have one tid"
 
 
-def check_chains(client: Client) -> None:
-    """Only members are locked. A chain from before a remount keeps its error."""
-    if client.kept is not None:
-        assert client.masters() & {*client.kept.members()}, "a lookup must have found a master"
-    for node in client.nodes.slots:
-        chain = client.nodes.files[node]
-        member = None if client.file is None else client.file.array[node].chain
-        kept = None if client.kept is None else client.kept.array[node].chain
-        assert chain.bref.type == client.nodes.file_type, "a file must keep its type"
-        assert member is None or member is chain or member is kept, "each member must be a known chain"
-        assert chain.locks == int(chain is member), "exactly the members must be locked"
-        assert chain.locks or (chain.data is None and not chain.error), "an unlocked chain has no data and no error"
-        if node in client.sound and chain.error and chain.data is not None:
-            assert not chain.flags & ChainFlag.MODIFIED, "junk must not be stored"
-        if kept is not None and kept is not chain:
-            assert kept.error, "an old chain must keep its error"
-            assert kept.locks == int(kept is member), "exactly the members must be locked"
-        if client.kept is not None and node in client.sound:
-            assert (kept is chain) == (node not in client.renewed), "the kept cluster must have each sound node"
+def member(cluster: Any, node: int) -> Any:
+    """Return a node's chain in a cluster that may not exist."""
+    return None if cluster is None else cluster.array[node].chain
 
 
-def check_lock(client: Client) -> None:
-    """The last vote is still good enough, although nodes may have disconnected since."""
-    has_quorum = client.is_quorum(client.writers())
-    assert client.file.flags & CLUSTER_WROK or not has_quorum, "a quorum must have access"
+def check_chain(record: Record, locked: Any) -> None:
+    """A chain shows its record. Only the members of a locked cluster are locked, loaded, or unreadable."""
+    chain = record.chain
+    assert (chain.refs, chain.locks) == (record.references, record.locks), "a chain must show its locks"
+    assert (chain.bref.mirror_tid, chain.flags == ChainFlag.MODIFIED) == version(record.entry), "and its version"
+    assert record.locks == int(chain is locked), "exactly the members must be locked"
+    if record.state is State.RETIRED:
+        assert chain.error == Error.IO, "a retired chain must keep its error"
+        assert chain.data is None, "a retired chain has no data"
+    elif not record.locks:
+        assert chain.data is None, "an unlocked chain has no data"
+        assert not chain.error, "an unlocked chain has no error"
+
+
+def check_directories(client: Client, node: int) -> None:
+    """The locked cluster has the node's chain of the client's directory, or a retired one."""
+    records, locked = client.nodes.directories[node], member(client.directory, node)
+    for record in records:
+        check_chain(record, locked)
+        if record.locks and node in client.sound:
+            assert record.place in (client.number, RETIRED_DIRECTORY), "a sound node must have the client's directory"
+        assert not record.locks or record.chain.error or record.chain.data is not None, "a directory must be loaded"
+
+
+def check_file(client: Client, node: int) -> None:
+    """Only the kept cluster and the locked one refer to a file, and to the same one."""
+    nodes, file = client.nodes, client.nodes.older_files[node]
+    kept, locked = member(client.kept, node), member(client.file, node)
+    assert kept is (None if file is None else file.chain), "the kept cluster must have the referenced file"
+    assert locked is None or locked is kept, "the locked file must be the kept one"
+    if file is None:
+        return
+    check_chain(file, locked)
+    second = int(locked is not None and client.has_second_reference)
+    assert file.references == 1 + file.locks + second, "each reference of a cluster must hold one of each member"
+    assert (file.chain.bref.type, file.chain.bytes) == nodes.kind, "a file must keep its type and size"
+    assert file.chain.bref.key == nodes.places[file.place].key, "a file must have the key of its place"
+    if file.state is State.ATTACHED:
+        assert file.chain.parent is nodes.directories[node][nodes.places[file.place].directory].chain, "its parent"
+        assert node in nodes.lost or nodes.tables[node][file.place] == file.entry, "a table must have its file"
+    elif file.state is State.RETIRED:
+        assert file.chain.parent is nodes.directories[node][RETIRED_DIRECTORY].chain, "a retired parent"
+    else:
+        assert file.chain.parent is None, "a deleted file has no parent"
+    assert file.chain.data is None or len(file.chain.data) == nodes.kind.bytes, "data must have the size of its file"
+
+
+def check_kept_cluster(client: Client) -> None:
+    """The kept cluster has the same file on all sound nodes that it does not lack."""
+    nodes = client.nodes
+    if client.kept is None:
+        assert client.file is None, "the locked file must be the kept one"
+        return
+    assert client.masters & {*client.kept.members()}, "a search must have found a master"
     for node in sorted(client.sound):
-        chain = client.nodes.files[node]
-        is_read = client.file.array[node].chain is chain and not chain.error
+        file = nodes.older_files[node]
+        is_present = file is not None and file.state is not State.RETIRED
+        assert is_present == (node not in client.unkept), "the kept cluster must have each sound node"
+        if is_present:
+            assert nodes.content(file) == client.content, "the kept file must have the last write"
+            assert file.state is (State.DETACHED if client.is_deleted else State.ATTACHED), "it must stand or not"
+            assert client.is_deleted or file.place == client.place, "it must stand in its place"
+            for other in sorted(client.sound - client.unkept):
+                if other < node:
+                    assert version(file.entry) == version(nodes.older_files[other].entry), "a file must have one tid"
+
+
+def check_vote(client: Client, cluster: Any, unread: set[int]) -> None:
+    """The last vote of a locked cluster is still good enough, although nodes may have been marked since."""
+    assert client.masters & {*cluster.members()}, "a locked cluster must have a master"
+    assert cluster.focus is None or cluster.focus in client.masters, "a slave is no focus"
+    if client.able(unread):
+        assert cluster.flags & CLUSTER_WROK, "a quorum must have access"
+        assert not cluster.error, "a quorum must have no error"
+
+
+def check_directory_lock(client: Client) -> None:
+    """The locked directory has each sound node that it could read."""
+    nodes, directory = client.nodes, client.directory
+    check_vote(client, directory, client.unlisted)
+    if not nodes.pfs.behind and client.able(client.unlisted):
+        assert directory.focus in client.able(client.unlisted), "the focus must be readable"
+    for node in sorted(client.sound):
+        chain = member(directory, node)
+        is_read = chain is not None and not chain.error
+        assert is_read == (node not in client.unlisted), "the directory must have each node that it could read"
+
+
+def check_file_lock(client: Client) -> None:
+    """The locked file has each sound node that it could read, and its focus has the last write."""
+    nodes, file, block = client.nodes, client.file, client.nodes.block_of(client.content)
+    check_vote(client, file, client.unread)
+    assert file.refs == 1 + int(client.has_second_reference), "a cluster must count its references"
+    assert file.error or file.member(file.focus).data == block, "the focus must have the last write"
+    for node in sorted(client.sound):
+        chain = member(file, node)
+        assert chain is member(client.kept, node), "a sound member must stay"
+        is_read = chain is not None and not chain.error
         assert is_read == (node not in client.unread), "the lock must have each sound node that it could read"
         if is_read and chain.data is None:
-            assert node in client.masters(), "only a write evicts data"
-            assert not has_quorum, "a member without data must not become the focus"
+            assert node in client.masters, "only a write evicts data"
+            assert not client.able(client.unread), "a member without data must not become the focus"
+        elif is_read:
+            assert chain.data == block, "a member must have the last write"
+        elif chain is not None and chain.data is not None:
+            assert not chain.flags & ChainFlag.MODIFIED, "junk must not be stored"
+    if client.is_found:
+        assert client.directory is not None, "a scan needs its directory"
+        assert nodes.places[client.place].directory == client.number, "a scan stays in its directory"
+        assert client.sound & client.unkept <= client.unlisted, "a search must have asked each readable node"
+        for node in sorted(file.members()):
+            assert nodes.older_files[node].place == client.place, "the members of a scan must have one key"
+            assert nodes.older_files[node].state is not State.RETIRED, "the members of a scan must not be retired"

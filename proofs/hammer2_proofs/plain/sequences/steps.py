@@ -1,0 +1,76 @@
+"""The steps of the theorem, when each is possible, and the operations of the port that they call."""
+
+from collections.abc import Callable
+from typing import Final
+
+from hammer2_proofs.plain.sequences import directory, recovery
+from hammer2_proofs.plain.sequences.media import EPOCH
+from hammer2_proofs.plain.sequences.theorem import Client
+
+STEPS: Final[dict[str, Callable[..., None]]] = {
+    step.__name__: step
+    for step in (
+        *(recovery.flush, recovery.resync, recovery.mount),
+        *(recovery.disconnect, recovery.scramble, recovery.raise_epoch),
+        *(directory.lock_directory, directory.lock_kept, directory.read, directory.add_reference),
+        *(directory.unlock, directory.unlock_directory, directory.forget),
+        *(directory.write, directory.look_up, directory.scan_on, directory.peek, directory.parent),
+        *(directory.create, directory.delete, directory.rename, directory.attach, directory.move),
+    )
+}
+
+OPERATIONS: Final = {
+    "locking": ("lock", "unlock", "copy", "ref", "drop"),
+    "lookups": ("lookup_init", "lookup", "next", "lookup_done"),
+    "ascent": ("parent",),
+    "accessors": ("bref", "rdata", "wdata"),
+    "writes": ("modify", "modsync"),
+    "topology": ("create", "delete", "rename", "move"),
+    "failures": ("disconnect", "flush", "resync", "mount"),
+}
+"""A copy is proved only if the proof has reached each of these in the copy's own files."""
+
+
+def is_possible(client: Client, name: str, *arguments: int) -> bool:
+    """Return whether a step can be taken now. These are the duties of a caller."""
+    has_directory, has_file = client.directory is not None, client.file is not None
+    has_entry = has_directory and has_file and client.nodes.places[client.place].directory == client.number
+    is_idle = not has_directory and not has_file
+    match name:
+        case "flush" | "resync":
+            is_allowed = is_idle and client.flushes < EPOCH - 1  # the client must mount before its epoch ends
+        case "mount":
+            is_allowed = is_idle
+        case "lock_directory":
+            is_allowed = not has_directory
+        case "unlock_directory":
+            is_allowed = has_directory
+        case "look_up" | "peek":
+            is_allowed = has_directory and not has_file
+        case "scan_on":
+            is_allowed = client.is_found
+        case "lock_kept" | "forget":
+            is_allowed = client.kept is not None and not has_file
+        case "read" | "write" | "unlock":
+            is_allowed = has_file
+        case "add_reference":
+            is_allowed = has_file and not client.has_second_reference
+        case "parent":
+            is_allowed = has_file and not has_directory and not client.is_deleted
+        case "create":
+            is_allowed = has_directory and not has_file and is_free(client, client.number, *arguments)
+        case "delete":
+            is_allowed = has_entry and not client.is_deleted
+        case "rename" | "attach":
+            is_allowed = has_directory and has_file and client.is_deleted and is_free(client, client.number, *arguments)
+        case "move":
+            is_allowed = has_entry and not client.is_deleted and is_free(client, *arguments)
+        case _:
+            is_allowed = True
+    return is_allowed
+
+
+def is_free(client: Client, number: int, key: int) -> bool:
+    """Return whether a directory can have a file at a key, and has none."""
+    place = client.nodes.place_of(number, key)
+    return place is not None and client.expected[place] is None
