@@ -1,6 +1,7 @@
 """Prove a folder with the plain port."""
 
 import ast
+import inspect
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
@@ -17,7 +18,7 @@ from hammer2_proofs.engines.interpreter.limits import Refused
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Answer, Goal, Kind
-from hammer2_proofs.plain.sequences.theorem import AT_ANY_TIME, WITH_A_LOCK, WITHOUT_A_LOCK
+from hammer2_proofs.plain.sequences import steps
 from hammer2_proofs.plain.votes import goals as votes
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
@@ -27,13 +28,15 @@ from hammer2_proofs.support.workers import in_workers
 FEW_SLOTS: Final = 4
 """Most mistakes show here, within seconds."""
 FEW_NODES: Final = 3
-"""The same for the induction."""
+"""The same for the induction, which takes no more by default."""
 QUERY_SECONDS: Final = 120
 """The CPU time for one query."""
 STATUS: Final = {Status.PROVED: ExitStatus.AGREE, Status.REFUTED: ExitStatus.DIFFER}
 
 
-STEPS: Final = ("start", *WITHOUT_A_LOCK, *WITH_A_LOCK, *AT_ANY_TIME)
+KEYS: Final = 3
+"""The places in which the induction has files. Their directories and keys are unknown."""
+STEPS: Final = ("start", *steps.STEPS)
 THEOREM: Final = "the theorem on sequences of calls"
 PLACE: Final = "hammer2_proofs/plain/sequences/theorem.py"
 
@@ -44,6 +47,7 @@ class Case(NamedTuple):
     slots: int
     family: str
     step: str
+    keys: int = KEYS
 
 
 def cases_for(sizes: Iterable[int]) -> list[Case]:
@@ -60,6 +64,8 @@ class Proof:
     answers: list[Answer] = field(default_factory=list)
     covered: set[tuple[str, int]] = field(default_factory=set)
     """The file and the line of each statement that a goal has run."""
+    reached: set[tuple[str, int]] = field(default_factory=set)
+    """Those that a proved run of the induction passes."""
 
     def __post_init__(self) -> None:
         if sys.flags.optimize:
@@ -68,6 +74,8 @@ class Proof:
         self._original = Port(PLAIN_PORT)
         with self._original.imported():
             pass
+        with self._port.imported():
+            self._operations = {name: self._port.function(name) for name in steps.OPERATIONS}
 
     def run(self, slots: int, announce: Callable[[str], object] = lambda _: None) -> ExitStatus:
         """Prove the goals on the votes for up to so many slots. Raises Unfit."""
@@ -111,6 +119,7 @@ class Proof:
         """Add the result of a goal, and return its status."""
         self.answers.append(answer)
         self.covered |= covered
+        self.reached |= covered
         return STATUS.get(answer.status, ExitStatus.UNDECIDED)
 
     def _induct_or_cause(self, case: Case) -> tuple[Answer, set[tuple[str, int]]] | str:
@@ -126,15 +135,24 @@ class Proof:
         with port.imported(), scope():
             try:
                 from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
-            except (ImportError, AttributeError) as error:
+
+                induction = Induction(case.slots, case.keys, case.family, port)
+            except (ImportError, AttributeError, TypeError) as error:
                 raise click.ClickException(f"{port.package}: the theorem cannot use this copy: {error}") from None
             try:
-                induction = Induction(case.slots, case.family, port)
                 prove = partial(induction.prove, case.step)
                 answer = self._answer(Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, prove, ()), case.slots)
             except Refused as refused:
                 raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
             return answer, induction.reached
+
+    def require_all_operations(self) -> None:
+        """After a pass, raise Unfit unless a proved run has entered each operation of the theorem in this copy."""
+        for name, function in self._operations.items():
+            code = inspect.unwrap(function).__code__
+            lines = {(code.co_filename, line) for _, _, line in code.co_lines() if line != code.co_firstlineno}
+            if not self._port.has(code.co_filename) or not lines & self.reached:
+                raise self._port.unfit(function, f"no run of the theorem reaches {name}, so nothing is proved of it")
 
     def theorems(self, slots: int) -> list[Answer]:
         """Return the answers on the votes and the marks for one number of slots."""

@@ -17,7 +17,7 @@ from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.copies import how_to_run_on
 from hammer2_proofs.plain.goal import Answer, Kind
-from hammer2_proofs.plain.run import FEW_NODES, FEW_SLOTS, QUERY_SECONDS, Case, Proof, cases_for
+from hammer2_proofs.plain.run import FEW_NODES, FEW_SLOTS, KEYS, QUERY_SECONDS, Case, Proof, cases_for
 from hammer2_proofs.plain.votes.arguments import ANCESTORS
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -26,15 +26,17 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 
 WIDTH: Final = 100
 SUMMARY: Final = (
-    "in any order of lock, modify, failure, flush, resync and restart, with one client and one file: a read returns "
-    "the last write, no flushed write is lost, and a lock, write or flush succeeds exactly if a quorum is sound"
+    "in any order of lock, search, write, create, delete, move, failure, flush, resync and restart, with one client "
+    "and two directories: a search finds exactly the entries that stand, a read returns the last write, a restart "
+    "keeps whatever a successful flush has stored, a call succeeds exactly if a quorum is sound, and no lock or "
+    "reference is left over"
 )
 
 
 def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool, verbose: bool) -> ExitStatus:
-    """Prove a few slots first, where a mistake shows soonest, and then all."""
+    """Prove a few slots first, where a mistake shows soonest. By default, only the votes then take all."""
     started = time.process_time()
-    most = MAXCLUSTER if slots is None else slots
+    most, nodes = slots or MAXCLUSTER, slots or FEW_NODES
     proof = Proof(folder, timeout or QUERY_SECONDS)
     status, proved_slots = ExitStatus.AGREE, 0
     try:
@@ -43,12 +45,14 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
             def announce(text: str) -> None:
                 update(text=text)
 
-            for size, cases in _stages(most):
+            for size, cases in _stages(most, nodes):
                 status = proof.run(size, announce) if cases is None else proof.run_induction(cases, announce)
                 if status is not ExitStatus.AGREE:
                     break
                 if cases is not None:
                     proved_slots = size
+            else:
+                proof.require_all_operations()
     except KeyboardInterrupt:
         raise KeyboardInterrupt(
             f"proved for up to {proved_slots} slots" if proved_slots else "nothing is proved"
@@ -59,6 +63,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
     seconds = time.process_time() - started + sum(each.seconds for each in proof.answers if each.kind is Kind.INDUCTION)
     if as_json:
         report = {"source": str(folder), "semantics": listed(REPAIRED), "slots": most, "status": status}
+        report |= {"nodes": nodes, "keys": KEYS}
         results = {"results": [*map(_as_json, proof.answers)], "not_proved": not_proved}
         click.echo(
             json.dumps(
@@ -90,24 +95,24 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         for line in wrap(f"Only tested, and not proved: {', '.join(not_proved)}", WIDTH, subsequent_indent="    "):
             screen.line(line)
         screen.line(f"Test it with: {pasted('test', from_here(str(folder)))}, and with conform")
-    verdict = f"the theorem on sequences of calls, and {len(theorems)} on votes and marks, are proved"
-    verdict += f" for up to {counted(most, 'node')}, in {seconds:.0f} CPU-seconds"
+    verdict = f"the theorem on sequences of calls is proved for up to {counted(nodes, 'node')} and any {KEYS} keys, and"
+    verdict += f" {len(theorems)} on votes and marks for up to {counted(most, 'slot')}, in {seconds:.0f} CPU-seconds"
     screen.line("; ".join([verdict, *map(str, restrictions)]), "bold green")
     return status
 
 
-def _stages(most: int) -> Iterator[tuple[int, list[Case] | None]]:
+def _stages(slots: int, nodes: int) -> Iterator[tuple[int, list[Case] | None]]:
     """Yield a number of slots with the cases of the induction, or with None for the votes.
 
     A mistake that needs many nodes usually shows on the most, so those come before the sizes in between.
     """
-    few = min(FEW_NODES, most)
-    yield min(FEW_SLOTS, most), None
+    few = min(FEW_NODES, nodes)
+    yield min(FEW_SLOTS, slots), None
     yield few, cases_for(range(1, few + 1))
-    if most > FEW_SLOTS:
-        yield most, None
-    if most > few:
-        yield most, cases_for([most, *range(few + 1, most)])
+    if slots > FEW_SLOTS:
+        yield slots, None
+    if nodes > few:
+        yield nodes, cases_for([nodes, *range(few + 1, nodes)])
 
 
 def _show_functions(screen: Screen, theorems: list[Answer]) -> None:

@@ -183,14 +183,32 @@ def first_possible(known: list[Condition], cases: list[Condition], seconds: floa
     """Return the position of the first case that can hold, or None. Each query builds on the earlier ones."""
     solver = _solver_for(known, EXCLUDING, cases)
     for position, case in enumerate(cases):
-        gate = z3.Bool(f"gate{abs(case)}")
-        literal = gate if case > 0 else z3.Not(gate)
+        literal = _literal(case)
         if search(solver, seconds, literal) is not None:  # perhaps only for fractions
             excluded = [-each for each in cases[:position]]
             if solve([*known, *excluded, case], seconds):
                 return position
         solver.add(z3.Not(literal))
     return None
+
+
+def models_for(known: list[Condition], cases: list[Condition], seconds: float) -> Iterator[Model]:
+    """Yield models of the known conditions, until each case that can hold has held in one. Raises Undecided."""
+    solver = _solver_for(known, EXACT, cases)
+    while cases:
+        solver.add(z3.Or(*map(_literal, cases)))  # it implies the earlier ones
+        found = search(solver, seconds)
+        if found is None:
+            return
+        if isinstance(found, str):
+            raise Undecided(found)
+        yield (model := Model(found))
+        cases = [case for case in cases if not model.holds(case)]
+
+
+def _literal(condition: Condition) -> z3.BoolRef:
+    gate = z3.Bool(f"gate{abs(condition)}")
+    return gate if condition > 0 else z3.Not(gate)
 
 
 def plainest(model: Model, conditions: Iterable[Condition], wishes: Sequence[Condition]) -> Model:

@@ -144,17 +144,31 @@ def merged(cases: Items) -> Value:
     first = values[0]
     if all(value is first for value in values):
         return first
-    if isinstance(first, tuple) and all(type(value) is type(first) and len(value) == len(first) for value in values):
-        return tuple.__new__(type(first), merged_cells(cases))
-    if all(kind_of(value) is bytes for value in values) and len({len(cells_of(value)) for value in values}) == 1:
-        return Bytes(merged_cells([(when, cells_of(value)) for when, value in cases]), bytes)
-    groups: dict[object, tuple[list[Condition], Value]] = {}
+    groups: dict[object, Items] = {}
     for when, leaf in leaves(cases):
-        groups.setdefault(identity(leaf), ([], leaf))[0].append(when)
-    found = [(either(*conditions), leaf) for conditions, leaf in groups.values()]
+        groups.setdefault(_shape(leaf), []).append((when, leaf))
+    found = [(either(*[when for when, _ in group]), _merged_alike(group)) for group in groups.values()]
     if len(found) <= 1:
         return found[0][1] if found else first
     return fused(Choice(found)) if sum(type(leaf) is Number for _, leaf in found) > MOST_NUMBERS else Choice(found)
+
+
+def _shape(leaf: Value) -> object:
+    """Return a key that leaves share if one leaf can stand for them all. Tuples and bytes are merged cell by cell."""
+    if isinstance(leaf, tuple) or kind_of(leaf) is bytes:
+        return "cells", kind_of(leaf), len(leaf.cells if type(leaf) is Bytes else leaf)
+    return identity(leaf)
+
+
+def _merged_alike(cases: Items) -> Value:
+    first = cases[0][1]
+    if all(leaf is first for _, leaf in cases):
+        return first
+    if isinstance(first, tuple):
+        return tuple.__new__(type(first), merged_cells(cases))
+    if kind_of(first) is bytes:
+        return Bytes(merged_cells([(when, cells_of(leaf)) for when, leaf in cases]), bytes)
+    return first
 
 
 def merged_cells(cases: Items) -> list[Value]:

@@ -13,16 +13,25 @@ from hammer2_proofs.engines.interpreter.circuit import Condition, Model, Undecid
 from hammer2_proofs.engines.interpreter.runs import Ending
 from hammer2_proofs.engines.interpreter.values import Value, concrete
 from hammer2_proofs.plain.induction.states import Template
-from hammer2_proofs.plain.sequences.checks import RUNS, run_machine, run_search
+from hammer2_proofs.plain.sequences.checks import DIRECTORY_SCOPES, RUNS, run_machine, run_search, search_directories
+from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.invariant import check_invariant
-from hammer2_proofs.plain.sequences.nodes import Fault
+from hammer2_proofs.plain.sequences.media import DIRECTORIES, KINDS
 from hammer2_proofs.plain.sequences.program import ROLES, Broken, Plan, Program, Run, Step, broken_by, drawn
 from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_spec.vocabulary import BrefType
+from hammer2_spec.vocabulary import KEY_MAX
 
-WRITE = (Step("look_up"), Step("write"), Step("unlock"))
-READ_AFTER_A_RESTART = (Step("unlock"), Step("flush"), Step("restart"), Step("look_up"))
+UNLOCK = (Step("unlock"), Step("unlock_directory"))
+SCAN = (Step("look_up", (0, KEY_MAX)), *[Step("scan_on", (KEY_MAX,))] * 3)
+READ_ALL = tuple(step for number in DIRECTORIES for step in (Step("lock_directory", (number,)), *SCAN, *UNLOCK))
+RESTART = (Step("flush"), Step("restart"), Step("flush"))
+SEQUELS = (
+    (*UNLOCK, Step("lock_kept"), Step("write"), *UNLOCK, Step("forget"), *RESTART, *READ_ALL),
+    (*UNLOCK, Step("flush"), *READ_ALL, *RESTART, *READ_ALL),
+    (Step("scan_on", (KEY_MAX,)), Step("write"), Step("delete"), *UNLOCK, *READ_ALL),
+)
+"""A step may break only the invariant. One of these may then break the theorem."""
 
 
 class Chance(NamedTuple):
@@ -54,8 +63,10 @@ class Counterexample:
             else:
                 lines = self._executed(model, conditions)
             run_search(("MM", "SM", "sm", "mm"), "INODE")
-            run_search(("MMM",))
             run_machine(DEFAULT_SEED, RUNS)
+            for scope in DIRECTORY_SCOPES:
+                search_directories(*scope)
+            run_search(("MMM",))
         except Broken as broken:
             return str(broken)
         verdict = "No program from the start was found to fail. The invariant may only be too weak for this copy."
@@ -67,12 +78,12 @@ class Counterexample:
         model = plainest(model, conditions, wishes)
         run, plan = self._run(model), self._plan(model)
         arguments = [concrete(argument, model, {}) for argument in self.arguments]
-        step = Step(self.name, tuple(each for each in arguments if not isinstance(each, bytes)), plan)
+        step = Step(self.name, tuple(arguments[0] if self.name == "write" else arguments), plan)
         _reach(run, step)
 
         lines = ["From this state, which has the invariant:", *drawn(run.client), str(step)]
         try:
-            run.take(self.name, *arguments, faults=plan)
+            run.take(step.name, *step.arguments, faults=plan)
         except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
             lines.append(f"fails in Python: {rule_broken_by(error)}")
         else:
@@ -107,20 +118,47 @@ def _reach(run: Run, step: Step) -> None:
     """Raise Broken if the step fails in a like state that a program reaches."""
     letters: dict[int, str] = {role: letter for letter, role in ROLES.items()}
     roles = "".join(letters[role] for role in run.nodes.pfs.types)
-    file_type = BrefType(run.nodes.file_type).name
-    for steps in _ways_to(run.client):
-        program = Program((roles, file_type, run.nodes.pfs.nmasters), (*steps, step, *READ_AFTER_A_RESTART))
+    file_type = next(name for name, kind in KINDS.items() if kind == run.nodes.kind)
+    start = roles, file_type, run.client.nmasters, tuple(map(tuple, run.nodes.places))
+    for steps, sequel in product(_ways_to(run.client), SEQUELS):
+        program = Program(start, (*steps, step, *sequel))
         if error := program.execute()[1]:
             raise broken_by(program, error)
 
 
 def _ways_to(client: Any) -> Iterator[list[Step]]:
-    """Yield programs that end with the same sound nodes and the same lock."""
-    resyncs = [Step("resync", (node,)) for node in sorted(client.sound - client.masters())]
+    """Yield programs that end with the same files, the same sound nodes and the same locks."""
+    resyncs = [Step("resync", (node,)) for node in sorted(client.sound - client.masters)]
     disconnects = [Step("disconnect", (node,)) for node in client.nodes.slots if node not in client.sound]
-    unread = tuple((node, Fault.LOAD, 1) for node in sorted(client.unread))
-    lock = [] if client.file is None else [Step("look_up", (), unread)]
-    pasts = (), WRITE, (*WRITE, Step("flush")), (Step("restart"), *WRITE, Step("flush"))
-    for first, then in product(pasts, repeat=2):
-        yield [*first, *resyncs, *disconnects, *then, *lock]
-        yield [*first, *resyncs, *then, *lock, *disconnects]
+    files, locks = [*_making_the_files(client)], [*_taking_the_locks(client)]
+    pasts = files, [*files, Step("flush")], [Step("restart"), *files, Step("flush")]
+    for first, then in product([[], *pasts], [[], *pasts]):
+        yield [*first, *resyncs, *disconnects, *then, *locks]
+        yield [*first, *resyncs, *then, *locks, *disconnects]
+
+
+def _making_the_files(client: Any) -> Iterator[Step]:
+    """The kept file stands in its place, even if it is to be deleted."""
+    for place, (number, key) in enumerate(client.nodes.places):
+        content = client.content if client.kept and place == client.place else client.expected[place]
+        yield from (Step("lock_directory", (number,)), Step("look_up", (key, key)))
+        yield from [Step("create", (key,)), Step("write", tuple(content))] if content else [Step("delete")]
+        yield from UNLOCK
+
+
+def _taking_the_locks(client: Any) -> Iterator[Step]:
+    def failing(fault: Fault, nodes: set[int]) -> Plan:
+        return tuple((node, fault, 1) for node in sorted(nodes & client.sound))
+
+    number, key = client.nodes.places[client.place]
+    if client.kept is not None:
+        lacking = client.unlisted if client.is_found else client.unkept
+        yield Step("lock_directory", (number,), failing(Fault.LIST, lacking))
+        yield Step("look_up", (key, key), failing(Fault.LOAD, client.unread if client.is_found else set()))
+        yield from [Step("delete")] * client.is_deleted
+        yield from UNLOCK * (not client.is_found)
+    if client.directory is not None:
+        yield Step("lock_directory", (client.number,), failing(Fault.LIST, client.unlisted))
+    if client.file is not None:
+        yield Step("lock_kept", (), failing(Fault.LOAD, client.unread))
+        yield from [Step("add_reference")] * client.has_second_reference

@@ -217,6 +217,7 @@ class Chains(Faults):
         if self._damages(directory, Fault.TABLE):
             return
         self._put(file, directory, place)
+        self.tables[slot][place] = file.entry
         if not self._damages(directory, Fault.TABLE_REPLY) and self.fails(slot, Fault.FILL):
             chain.data, chain.error = None, Error.IO
             self.set_entry(file, Entry(JUNK, file.entry.tid, is_modified=True))
@@ -323,9 +324,11 @@ class Chains(Faults):
         return front * OP_FLAGS + flags + front * (FRONT - OP_FLAGS - 1) + content[1:] * (self.kind.bytes - FRONT)
 
     def content_of(self, block: bytes) -> bytes:
-        """Return the content of a block."""
-        content = block[:1] + block[-1:]
-        return content if block == self.block_of(content) else JUNK
+        """Return the content of a block, or junk if ``block_of`` gives no such block."""
+        front, back = block[:OP_FLAGS] + block[OP_FLAGS + 1 : FRONT], block[FRONT:]
+        is_filled = len(block) == self.kind.bytes and front[1:] == front[:-1] and back[1:] == back[:-1]
+        has_flags = block[OP_FLAGS] == (OpFlag.DIRECTDATA if self.kind.type == BrefType.INODE else front[0])
+        return front[:1] + back[:1] if is_filled and has_flags else JUNK
 
     # The parts of the calls
 
@@ -368,7 +371,7 @@ class Chains(Faults):
         chain.data = bytearray(self.block_of(content))
 
     def _unload(self, record: Record) -> None:
-        if not record.is_directory:
+        if not record.is_directory and record.entry.is_modified:
             self.set_entry(record, record.entry._replace(content=self.content(record)))
         record.chain.data = None
 
@@ -398,12 +401,12 @@ class Chains(Faults):
     def _put(self, file: Record, directory: Record, place: int) -> None:
         file.state, file.place = State.ATTACHED, place
         file.chain.parent, file.chain.bref.key = directory.chain, self.places[place].key
-        self.set_entry(file, file.entry)
 
     def _new_file(self, slot: int, entry: Entry | None) -> Record:
         assert entry is not None, "the layer makes chains only of entries"
         chain = Chain(Blockref(self.kind.type), self.kind.bytes, hmp=slot, pmp=self.pfs)
         file = Record(chain, slot, is_directory=False, place=0, entry=entry, state=State.DETACHED)
+        self.set_entry(file, entry)
         self.new_files[slot].append(file)
         return file
 

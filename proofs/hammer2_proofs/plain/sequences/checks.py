@@ -12,10 +12,11 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_plain import vote
-from hammer2_proofs.plain.sequences.machine import PlainMachine
+from hammer2_proofs.plain.sequences.machine import FileMachine, PlainMachine
 from hammer2_proofs.plain.sequences.program import ROLES, STEP_SECONDS, Plan, broken_by
-from hammer2_proofs.plain.sequences.search import Search
+from hammer2_proofs.plain.sequences.search import Bound, DirectorySearch, Search
 from hammer2_proofs.support.cpu_timer import cpu_limit
+from hammer2_proofs.support.words import counted
 
 RUNS: Final = 150
 SETTINGS: Final = settings(
@@ -49,6 +50,9 @@ SCOPES: Final = (
 )
 DEEP_SCOPES: Final = (*SCOPES, Scope(("SMM", "smm", "mmm")), Scope(("MMM",), faults_per_node=2))
 
+DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(6, 1)), (("MM", "mm"), Bound(4, 1)))
+DEEP_DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(8, 2)), (("MM", "SM", "mm"), Bound(5, 2)), (("MMM",), Bound(4, 2)))
+
 
 class _Failed(BaseException):
     """Carries a report past Hypothesis, which would run the failure again if it were an Exception."""
@@ -61,19 +65,23 @@ def machine_checks(seed: int, deep: bool) -> list[Check]:
 
 def search_checks(deep: bool) -> list[Check]:
     """Return the searches, the quickest first."""
-    return [partial(run_search, *scope) for scope in (DEEP_SCOPES if deep else SCOPES)]
+    of_a_file = [partial(run_search, *scope) for scope in (DEEP_SCOPES if deep else SCOPES)]
+    scopes = DEEP_DIRECTORY_SCOPES if deep else DIRECTORY_SCOPES
+    return [of_a_file[0], *(partial(search_directories, *scope) for scope in scopes), *of_a_file[1:]]
 
 
-def run_machine(seed: int, runs: int, count: Callable[[], None] = lambda: None) -> str:
-    """Run the machine, and call ``count`` after each run."""
+def run_machine(
+    seed: int, runs: int, count: Callable[[], None] = lambda: None, machine: type[FileMachine] = PlainMachine
+) -> str:
+    """Run a machine, and call ``count`` after each run."""
 
-    class Reporting(PlainMachine):
+    class Reporting(machine):  # type: ignore[valid-type, misc]  # mypy cannot follow a variable base
         def teardown(self) -> None:
             count()
 
-        def take(self, name: str, *nodes: int, faults: Plan = ()) -> None:
+        def take(self, name: str, *arguments: int, faults: Plan = ()) -> None:
             try:
-                super().take(name, *nodes, faults=faults)
+                super().take(name, *arguments, faults=faults)
             except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
                 raise _Failed(broken_by(self.program, error)) from None
 
@@ -92,16 +100,27 @@ def run_search(
     nmasters: int | None = None,
     count: Callable[[], None] = lambda: None,
 ) -> str:
-    """Search some clusters to their fixed points, and call ``count`` for each state."""
+    """Search one file on some clusters to the fixed points, and call ``count`` for each state."""
+    searches = {roles: Search(roles, file_type, faults_per_node, nmasters) for roles in clusters}
+    stored = "" if nmasters is None else f" with a stored count of {nmasters}"
+    return f"Searched in every order, on one file{stored}: {_explored(searches, count)}"
+
+
+def search_directories(clusters: tuple[str, ...], bound: Bound) -> str:
+    """Search the directories of some clusters."""
+    explored = _explored({roles: DirectorySearch(roles, bound) for roles in clusters}, lambda: None)
+    return f"Searched in two directories, up to {bound.steps} steps and {counted(bound.faults, 'fault')}: {explored}"
+
+
+def _explored(searches: dict[str, Search], count: Callable[[], None]) -> str:
     started, counts = time.process_time(), []
     # The contracts of this vote are proved, and would take most of the time.
     with patch.object(vote, "decide", inspect.unwrap(vote.decide)), cpu_limit(STEP_SECONDS):
-        for roles in clusters:
+        for roles, search in searches.items():
             states = 0
-            for _ in Search(roles, file_type, faults_per_node, nmasters).states():
+            for _ in search.states():
                 states += 1
                 count()
             nodes = "+".join(ROLES[letter].name.lower() for letter in roles)
             counts.append(f"{states:,} states of {nodes}")
-    stored = "" if nmasters is None else f" with a stored count of {nmasters}"
-    return f"Searched in every order: {', '.join(counts)}{stored}, in {time.process_time() - started:.0f} CPU-seconds"
+    return f"{', '.join(counts)}, in {time.process_time() - started:.0f} CPU-seconds"

@@ -31,6 +31,10 @@ class Fault(StrEnum):
     SPLIT = "needs an indirect block"  # no error, but the directory gets a new tid
 
 
+IN_A_DIRECTORY = tuple(Fault)[tuple(Fault).index(Fault.DISCONNECT_IN_DIRECTORY) :]
+"""The second group. The search of one file and ``conform`` leave these out."""
+
+
 class Faults:
     """Decides the faults, and records those of the present step. The port never sees the record."""
 
@@ -44,6 +48,7 @@ class Faults:
 
     def fails(self, slot: int, fault: Fault) -> bool:
         """Return whether a node has this fault now, and record it."""
+        assert slot in self.slots, "a call must name a node"
         if self.happens(fault, slot):
             self.faults[slot].add(fault)
             return True

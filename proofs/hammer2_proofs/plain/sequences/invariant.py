@@ -156,7 +156,8 @@ def check_file(client: Client, node: int) -> None:
     assert file.chain.bref.key == nodes.places[file.place].key, "a file must have the key of its place"
     if file.state is State.ATTACHED:
         assert file.chain.parent is nodes.directories[node][nodes.places[file.place].directory].chain, "its parent"
-        assert node in nodes.lost or nodes.tables[node][file.place] == file.entry, "a table must have its file"
+        for place, entry in enumerate(nodes.tables[node]):
+            assert node in nodes.lost or place != file.place or entry == file.entry, "a table must have its file"
     elif file.state is State.RETIRED:
         assert file.chain.parent is nodes.directories[node][RETIRED_DIRECTORY].chain, "a retired parent"
     else:

@@ -1,25 +1,30 @@
 """Programs: steps of the theorem with planned faults. The machine, the search and z3 all report a failure as one."""
 
 import sys
-from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from hammer2_plain.structures import EPOCH
-from hammer2_proofs.plain.sequences.nodes import JUNK, Disk, Fault, Nodes, content_of
-from hammer2_proofs.plain.sequences.theorem import WITH_A_LOCK, WITHOUT_A_LOCK, Client
+from hammer2_proofs.plain.sequences import directory
+from hammer2_proofs.plain.sequences.faults import Fault
+from hammer2_proofs.plain.sequences.media import EPOCH, JUNK, KINDS, PLACES, ROOT, Disk, Kind, Place
+from hammer2_proofs.plain.sequences.nodes import Nodes
+from hammer2_proofs.plain.sequences.steps import STEPS, is_possible
+from hammer2_proofs.plain.sequences.theorem import Client
 from hammer2_proofs.support.broken_rule import first_frames, identity_of, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.shrinking import shrink, without_blocks
-from hammer2_spec.vocabulary import BrefType, ChainFlag, PfsType
+from hammer2_spec.vocabulary import PfsType
 
 ROLES: Final = {"M": PfsType.MASTER, "S": PfsType.SLAVE, "m": PfsType.SOFT_MASTER, "s": PfsType.SOFT_SLAVE}
 FAILING_WHILE_DOWN: Final = (
-    *(Fault.LOAD, Fault.MODIFY, Fault.FLUSH, Fault.COPY),
-    *(Fault.REMOUNT, Fault.PROMISE, Fault.RESTAMP),
+    *(Fault.LOAD, Fault.MODIFY, Fault.LIST, Fault.SEARCH, Fault.TABLE),
+    *(Fault.FLUSH, Fault.COPY, Fault.REMOUNT, Fault.PROMISE, Fault.RESTAMP),
 )
+DISCONNECTS: Final = (Fault.DISCONNECT, Fault.DISCONNECT_IN_DIRECTORY)
 ON_A_NODE: Final = ("resync", "disconnect", "stop", "revive", "scramble", "raise_epoch")
 """The steps whose first argument is a node."""
+LETTERS: Final = 250
+"""The contents of successive writes repeat after so many."""
 
 STEP_SECONDS: Final = 5
 """The CPU time for one step, which takes milliseconds unless it has an endless loop."""
@@ -40,8 +45,8 @@ class Broken(Exception):
 class PlannedNodes(Nodes):
     """Nodes that have the faults of a plan, and no others unless they are down."""
 
-    def __init__(self, roles: list[int], file_type: int = BrefType.DATA) -> None:
-        super().__init__(roles, file_type)
+    def __init__(self, roles: list[int], kind: Kind = KINDS["DATA"], places: tuple[Place, ...] = PLACES) -> None:
+        super().__init__(roles, kind, places)
         self.down: set[int] = set()
         self.expect(())
 
@@ -60,7 +65,7 @@ class PlannedNodes(Nodes):
             return True
         count = self._counts[slot, fault] = self._counts.get((slot, fault), 0) + 1
         chance = slot, fault, count
-        if slot not in self.pfs.behind or fault is not Fault.DISCONNECT:  # that would tell the port nothing new
+        if slot not in self.pfs.behind or fault not in DISCONNECTS:  # that would tell the port nothing new
             self.chances.append(chance)
         return chance in self.plan
 
@@ -73,43 +78,74 @@ class PlannedNodes(Nodes):
 class Run:
     """A client of the plain port, and its nodes in memory.
 
-    In ``roles``, M is a master and S a slave; m and s are soft ones. The file is of the type DATA or INODE.
+    In ``roles``, M is a master and S a slave; m and s are soft ones. The files are of the type DATA, INODE or LARGE,
+    which is a data block of twice the size. ``places`` has each directory and key that a file can have, in ascending
+    order. Directory 0 is the root, and directory 1 is below it. At the start, only the first place has a file.
     """
 
     nodes_class: type[PlannedNodes] = PlannedNodes
 
-    def __init__(self, roles: str = "MMM", file_type: str = "DATA", nmasters: int | None = None) -> None:
+    def __init__(
+        self,
+        roles: str = "MMM",
+        file_type: str = "DATA",
+        nmasters: int | None = None,
+        places: Sequence[tuple[int, int]] = PLACES,
+    ) -> None:
         if sys.flags.optimize:
             raise RuntimeError("PYTHONOPTIMIZE or -O removes the assertions of the theorem")
-        self.nodes = self.nodes_class([ROLES[letter] for letter in roles], BrefType[file_type])
+        types: list[int] = [ROLES[letter] for letter in roles]
+        self.nodes = self.nodes_class(types, KINDS[file_type], tuple(Place(*place) for place in places))
         if nmasters is not None:
             self.nodes.pfs.nmasters = nmasters
-        self.client = Client(self.nodes)
+        self.client = Client(self.nodes, types, self.nodes.pfs.nmasters)
+        self._writes = 0
 
-    def allows(self, name: str) -> bool:
+    def allows(self, name: str, *arguments: int) -> bool:
         """Return whether a step can be taken now."""
-        return name not in (WITH_A_LOCK if self.client.file is None else (*WITHOUT_A_LOCK, "restart"))
+        if name == "restart" or (name == "look_up" and not arguments):
+            return self.client.directory is None and self.client.file is None
+        return is_possible(self.client, name, *arguments)
 
-    def take(self, name: str, *arguments: Any, faults: Plan = ()) -> None:
-        """Take a step of the theorem with these faults, and check the theorem.
+    def take(self, name: str, *arguments: int, faults: Plan = ()) -> None:
+        """Take a step of the theorem with these faults, check the theorem, and read the file if it is locked.
 
-        A write without an argument takes the next content, and ``restart`` is the mount after a restart.
-        After ``stop``, a node is down until ``revive``.
+        A step that is not possible does nothing. A write takes the two bytes of a content, or else the next content.
+        ``look_up`` without a range of keys locks the root, looks up key 0, and unlocks the root.
+        ``restart`` is the mount after a restart. After ``stop``, a node is down until ``revive``.
         """
-        if name == "stop":
-            self.nodes.down.add(*arguments)
-            name = "disconnect"
-        elif name == "revive":
-            self.nodes.down.discard(*arguments)
-            return
-        elif name in ("restart", "mount") and not arguments:
-            name, arguments = "mount", (name == "restart",)
-        elif name == "write" and not arguments:
-            arguments = (content_of(self.client.attempted[0] + 1),)
         restart_cpu_limit()
         self.nodes.expect(faults)
-        getattr(self.client, name)(*arguments)
-        self.client.check()
+        if not self.allows(name, *arguments):
+            return
+        match name, arguments:
+            case "stop", (node,):
+                self.nodes.down.add(node)
+                self.step("disconnect", node)
+            case "revive", (node,):
+                self.nodes.down.discard(node)
+            case "restart" | "mount", ():
+                self.step("mount", name == "restart")
+            case "look_up", ():
+                self.step("lock_directory", ROOT)
+                self.step("look_up", 0, 0)
+                self.step("unlock_directory")
+            case "write", _:
+                self._writes += 1
+                self.step("write", bytes(arguments or [1 + self._writes % LETTERS] * 2))
+            case _ if name in STEPS:
+                self.step(name, *arguments)
+            case _:
+                raise ValueError(f"{name}{arguments} is no step; the steps are {', '.join(STEPS)}")
+        if self.client.file is not None:
+            directory.read(self.client)
+
+    def step(self, name: str, *arguments: Any) -> None:
+        """Take exactly one step of the theorem, if it is possible, and check the theorem."""
+        if is_possible(self.client, name, *arguments):
+            STEPS[name](self.client, *arguments)
+            self.client.check()
+            self.nodes.begin_step()
 
 
 class Step(NamedTuple):
@@ -138,20 +174,19 @@ class Program(NamedTuple):
         try:
             with cpu_limit(STEP_SECONDS):
                 for name, arguments, faults in self.steps:
-                    if run.allows(name):
-                        run.take(name, *arguments, faults=faults)
+                    run.take(name, *arguments, faults=faults)
         except (Exception, SystemExit) as error:  # noqa: BLE001 - a user's copy may raise anything
             return run, error if isinstance(error, Exception) else RuntimeError(f"the port calls exit({error})")
         return run, None
 
     def simpler(self) -> Iterator["Program"]:
-        """Yield the program with fewer steps, with one node or one fault less, or with the right count of masters."""
+        """Yield the program with fewer steps, with one node or one fault less, or with a more usual start."""
         for steps in without_blocks(self.steps):
             yield self._replace(steps=steps)
         for node in range(len(self.start[0])):
             yield from self._without(node)
-        if len(self.start) > 2:
-            yield self._replace(start=self.start[:2])
+        for length in range(2, len(self.start)):
+            yield self._replace(start=self.start[:length])
         for position, step in enumerate(self.steps):
             for faults in without_blocks(step.faults):
                 steps = (*self.steps[:position], step._replace(faults=faults), *self.steps[position + 1 :])
@@ -165,7 +200,7 @@ class Program(NamedTuple):
 
         roles, *rest = self.start
         fewer = roles[:node] + roles[node + 1 :]
-        if len(rest) == 2 and roles[node] == "M":
+        if len(rest) >= 2 and roles[node] == "M":
             rest[1] = max(0, rest[1] - 1)
         steps = []
         for name, arguments, faults in self.steps:
@@ -178,7 +213,7 @@ class Program(NamedTuple):
             yield Program((fewer, *rest), tuple(steps))
 
     def __str__(self) -> str:
-        named = zip(("", "file_type=", "nmasters="), self.start, strict=False)
+        named = zip(("", "file_type=", "nmasters=", "places="), self.start, strict=False)
         start = f"run = Run({', '.join(f'{name}{value!r}' for name, value in named)})"
         legend = [LEGEND] if any(step.faults for step in self.steps) else []
         return "\n".join([f"from {__package__} import Run", start, *map(str, self.steps), *legend])
@@ -203,21 +238,27 @@ def broken_by(program: Program, error: Exception) -> Broken:
 
 
 def drawn(client: Client) -> Iterator[str]:
-    """Yield a line for the client, and one for each node."""
-    nodes, file = client.nodes, client.file
-    contents = f"expects {_content(client.expected)}; a quorum has stored {_content(client.durable)}"
-    yield f"  client  {contents}; tid {tid_text(nodes.pfs.tid)}; stored count of masters {nodes.pfs.nmasters}"
-    if file is not None:
-        members = [slot for slot in nodes.slots if file.array[slot].chain is not None]
-        yield f"  lock    members {members}, focus {file.focus}, error {file.error}"
+    """Yield a line for the client, one for each of its locks, and one for each node."""
+    nodes = client.nodes
+
+    def files(contents: Sequence[bytes | None]) -> str:
+        named = zip(nodes.places, contents, strict=True)
+        return "{" + ", ".join(f"{place.directory}/{place.key} {_content(each)}" for place, each in named if each) + "}"
+
+    contents = f"expects {files(client.expected)}; a quorum has stored {files(client.durable)}"
+    yield f"  client  {contents}; tid {tid_text(nodes.pfs.tid)}; stored count of masters {client.nmasters}"
+    for name, cluster in ((f"directory {client.number}", client.directory), ("the file", client.file)):
+        if cluster is not None:
+            members = [slot for slot in nodes.slots if cluster.array[slot].chain is not None]
+            yield f"  lock    {name}: members {members}, focus {cluster.focus}, error {cluster.error}"
     for slot, disk in enumerate(nodes.disks):
-        is_modified = nodes.files[slot].flags & ChainFlag.MODIFIED
+        memory = files(nodes.contents(slot)) + " (modified)" * bool(nodes.changed_directories(slot))
         words = [
             PfsType(nodes.pfs.types[slot]).name.lower(),
             "sound" if slot in client.sound else "not sound",
             "marked" if slot in nodes.pfs.behind else "unmarked",
-            f"memory {_content(nodes.content(slot))}{' (modified)' if is_modified else ''}",
-            f"disk {_content(disk.content)} at tid {tid_text(disk.tid)}",
+            f"memory {'lost' if slot in nodes.lost else memory}",
+            f"disk {files(disk.contents())} at tid {tid_text(disk.tid)}",
             f"volume tid {tid_text(nodes.volume_tids[slot])}",
         ]
         if nodes.errors[slot] != slot + 1:  # only z3 chooses other errors
@@ -226,12 +267,7 @@ def drawn(client: Client) -> Iterator[str]:
 
 
 def _content(content: bytes) -> str:
-    """Name a content by its commonest bytes."""
-    if content == JUNK:
-        return "junk"
-    if content and content == content_of(content[0]):
-        return f"#{content[0]}"
-    return "#" + "+".join(str(byte) for byte, _ in Counter(content).most_common(3))
+    return "junk" if content == JUNK else "#" + "+".join(map(str, dict.fromkeys(content)))
 
 
 def tid_text(tid: int) -> str:

@@ -19,15 +19,13 @@ STEPS: Final[dict[str, Callable[..., None]]] = {
     )
 }
 
-OPERATIONS: Final = {
-    "locking": ("lock", "unlock", "copy", "ref", "drop"),
-    "lookups": ("lookup_init", "lookup", "next", "lookup_done"),
-    "ascent": ("parent",),
-    "accessors": ("bref", "rdata", "wdata"),
-    "writes": ("modify", "modsync"),
-    "topology": ("create", "delete", "rename", "move"),
-    "failures": ("disconnect", "flush", "resync", "mount"),
-}
+OPERATIONS: Final = (
+    *("locking.lock", "locking.unlock", "locking.copy", "locking.ref", "locking.drop"),
+    *("lookups.lookup_init", "lookups.lookup", "lookups.next", "lookups.lookup_done", "ascent.parent"),
+    *("accessors.bref", "accessors.rdata", "accessors.wdata", "writes.modify", "writes.modsync"),
+    *("topology.create", "topology.delete", "topology.rename", "topology.move"),
+    *("failures.disconnect", "failures.flush", "failures.resync", "failures.mount"),
+)
 """A copy is proved only if the proof has reached each of these in the copy's own files."""
 
 

@@ -1,0 +1,32 @@
+"""Keep the port away from the record of the chain layer, which the theorem trusts."""
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from hammer2_proofs.engines.interpreter.values import Value
+from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.plain.induction.quorums import Counting
+from hammer2_proofs.plain.sequences.nodes import CALLS, Nodes
+
+
+class Fenced(Counting):
+    """An interpreter in which the port's code can make the calls of the nodes, and cannot touch their fields.
+
+    The port gets no other object of the theorem: chains and clusters are its own, and lead to no record.
+    """
+
+    def __init__(self, stubs: Mapping[Any, Callable[..., Value]], slots: int, port: Port) -> None:
+        super().__init__(stubs, slots)
+        self._port = port
+
+    def field(self, name: str, owner: Value) -> Value:
+        """Return an attribute of a leaf."""
+        if type(owner) is Nodes and name not in CALLS and self._port.has(self.frame.file):
+            self.refuse(f"{name} is no call of the theorem's chain layer")
+        return super().field(name, owner)
+
+    def set_field(self, name: str, value: Value, owner: Value) -> None:
+        """Assign to a field of a leaf."""
+        if type(owner) is Nodes and self._port.has(self.frame.file):
+            self.refuse(f"an assignment to {name} of the chain layer")
+        super().set_field(name, value, owner)
