@@ -18,8 +18,10 @@ import hammer2_cluster
 import hammer2_oracle
 from hammer2_plain import accessors, failures, locking, lookups, writes
 from hammer2_plain.structures import Below, Cluster
-from hammer2_proofs.plain.sequences.nodes import Disk, Fault, Nodes
-from hammer2_spec.vocabulary import INODE_BYTES, ChainFlag, PfsType
+from hammer2_proofs.plain.sequences.faults import Fault
+from hammer2_proofs.plain.sequences.media import ROOT, Disk, Entry, Place
+from hammer2_proofs.plain.sequences.nodes import Nodes
+from hammer2_spec.vocabulary import INODE_BYTES, PfsType
 
 sys.path.append(str(Path(hammer2_oracle.__file__).with_name("harnesses")))
 from hammer2_conform import Refused, Unknown, serve
@@ -42,12 +44,21 @@ class StoppingNodes(Nodes):
     """Nodes that stay down, at once or from their next flush or resync."""
 
     def __init__(self, roles: list[int]) -> None:
-        super().__init__(roles)
+        super().__init__(roles, places=(Place(ROOT, 0),))
         self.down: set[int] = set()
         self.stops_at: dict[int, str] = {}
         for slot in self.slots:
-            self.disks[slot] = Disk(1, 1, block_of(b""))
+            self.disks[slot] = Disk((1, 1), (Entry(block_of(b""), 1),))
             self.remount(slot)
+        self.begin_step()
+
+    def block_of(self, content: bytes) -> bytes:
+        """Keep whole blocks, where the theorem keeps two bytes of each."""
+        return content
+
+    def content_of(self, block: bytes) -> bytes:
+        """Do the same in the other direction."""
+        return block
 
     def happens(self, _fault: Fault, slot: int) -> bool:
         """Let a node that is down fail in every call."""
@@ -60,7 +71,7 @@ class StoppingNodes(Nodes):
 
     def sync(self, slot: int, tid: int) -> int:
         """Flush a node, unless it stops here."""
-        if self.stops_at.get(slot) == "flush" and self.files[slot].flags & ChainFlag.MODIFIED:
+        if self.stops_at.get(slot) == "flush" and self.changed_directories(slot):
             self.stop(slot)
         return super().sync(slot, tid)
 
@@ -81,7 +92,8 @@ class Store:
         self.pfs.nmasters = nmasters
 
     def _lock(self) -> Cluster:
-        root = lookups.lookup_init(self.below, self.nodes.root, flags=0)
+        self.nodes.begin_step()
+        root = lookups.lookup_init(self.below, self.nodes.inodes[ROOT], flags=0)
         if root is None:
             raise Refused
         file, _ = lookups.lookup(self.below, root, key_next=0, key_beg=0, key_end=0, flags=0)
@@ -213,7 +225,7 @@ class Design:
     def disk(self, node: int) -> tuple[int, bytes]:
         """Show a node's tid and data, so that the invariants of the disks are checked too."""
         disk = self.store.nodes.disks[node]
-        return disk.tid, data_of(disk.content)
+        return disk.tid, data_of(disk.contents()[0] or b"")
 
 
 def test_the_port_keeps_the_invariants() -> None:

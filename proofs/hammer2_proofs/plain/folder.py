@@ -1,5 +1,6 @@
 """The modules of the plain port, or of a copy of it."""
 
+import ast
 import inspect
 import traceback
 from collections.abc import Callable, Iterator
@@ -7,7 +8,7 @@ from contextlib import contextmanager
 from importlib import import_module
 from pathlib import Path
 from types import FunctionType, ModuleType
-from typing import Any, Final
+from typing import Any, Final, TypeGuard
 
 from hammer2_proofs.engines.interpreter.limits import Refused
 from hammer2_proofs.engines.interpreter.modules import checked
@@ -24,6 +25,9 @@ class Port:
             self.trees: Final = checked(self.package, PACKAGE, vocabulary)
         except Refused as refused:
             raise self.outside_the_dialect(refused.file, refused.line, refused.cause) from None
+        functions = [(file, node) for file, tree in self.trees.items() for node in ast.walk(tree) if _has_code(node)]
+        self.entries: Final = {(str(file.absolute()), node.body[0].lineno): (file, node) for file, node in functions}
+        """The functions, by their file and the line of their first statement."""
         self._modules: dict[str, ModuleType] = {}
 
     @contextmanager
@@ -83,6 +87,11 @@ class Port:
     def outside_the_dialect(self, file: str, line: int, cause: str) -> Unfit:
         """Return the error for a refusal of the interpreter."""
         return Unfit(self.shown(file), line, f"outside the dialect: {cause}")
+
+
+def _has_code(node: ast.AST) -> TypeGuard[ast.FunctionDef]:
+    """The methods of a protocol have only a docstring."""
+    return isinstance(node, ast.FunctionDef) and (len(node.body) > 1 or ast.get_docstring(node) is None)
 
 
 def preconditions_of(function: Callable[..., Any]) -> list[Callable[..., Any]]:

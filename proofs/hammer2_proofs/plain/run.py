@@ -1,6 +1,5 @@
 """Prove a folder with the plain port."""
 
-import ast
 import inspect
 import sys
 import time
@@ -20,15 +19,19 @@ from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Answer, Goal, Kind
 from hammer2_proofs.plain.sequences import steps
 from hammer2_proofs.plain.votes import goals as votes
+from hammer2_proofs.support.garbage import rare_garbage_collection
+from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
 from hammer2_proofs.support.workers import in_workers
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 FEW_SLOTS: Final = 4
 """Most mistakes show here, within seconds."""
 FEW_NODES: Final = 3
 """The same for the induction, which takes no more by default."""
+MACHINE_RUNS: Final = 300
 QUERY_SECONDS: Final = 120
 """The CPU time for one query."""
 STATUS: Final = {Status.PROVED: ExitStatus.AGREE, Status.REFUTED: ExitStatus.DIFFER}
@@ -65,7 +68,7 @@ class Proof:
     covered: set[tuple[str, int]] = field(default_factory=set)
     """The file and the line of each statement that a goal has run."""
     reached: set[tuple[str, int]] = field(default_factory=set)
-    """Those that a proved run of the induction passes."""
+    """Those with which a function begins that a proved run of the induction enters."""
 
     def __post_init__(self) -> None:
         if sys.flags.optimize:
@@ -132,7 +135,7 @@ class Proof:
         """Return the answer to a goal of the induction, and the lines that it covers. Raises Unfit."""
         port = self._port
         statement = f"z3 has examined the step {case.step} on {counted(case.slots, f'{case.family} node')}."
-        with port.imported(), scope():
+        with port.imported(), scope(), rare_garbage_collection():
             try:
                 from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
 
@@ -146,13 +149,31 @@ class Proof:
                 raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
             return answer, induction.reached
 
+    def run_machine(self) -> ExitStatus:
+        """Test the clusters that are too large for the induction's bound. Only a failure gives an answer."""
+
+        def counterexample(_seconds: float) -> str | None:
+            from hammer2_proofs.plain.sequences import checks, program  # noqa: PLC0415 - they must see the copy
+
+            try:
+                checks.run_machine(DEFAULT_SEED, MACHINE_RUNS)
+            except program.Broken as broken:
+                return str(broken)
+            return None
+
+        statement = "z3 has proved small clusters, and the state machine has tested larger ones."
+        with self._port.imported():
+            goal = Goal("a larger cluster", THEOREM, statement, PLACE, Kind.INDUCTION, counterexample, ())
+            answer = self._answer(goal, MAXCLUSTER)
+        return ExitStatus.AGREE if answer.status is Status.PROVED else self.record(answer, set())
+
     def require_all_operations(self) -> None:
         """After a pass, raise Unfit unless a proved run has entered each operation of the theorem in this copy."""
+        reached = {(file, self._port.entries[file, line][1].name) for file, line in self.reached}
         for name, function in self._operations.items():
             code = inspect.unwrap(function).__code__
-            lines = {(code.co_filename, line) for _, _, line in code.co_lines() if line != code.co_firstlineno}
-            if not self._port.has(code.co_filename) or not lines & self.reached:
-                raise self._port.unfit(function, f"no run of the theorem reaches {name}, so nothing is proved of it")
+            if (code.co_filename, code.co_name) not in reached:
+                raise self._port.unfit(function, f"no run of the theorem reaches {name} in this copy")
 
     def theorems(self, slots: int) -> list[Answer]:
         """Return the answers on the votes and the marks for one number of slots."""
@@ -161,13 +182,8 @@ class Proof:
 
     def not_proved(self) -> Iterator[str]:
         """After a pass, name each file that no goal covers, and the other functions that none covers."""
-        for file, tree in self._port.trees.items():
-            functions = [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and _has_code(node)]
-            left = [node.name for node in functions if (str(file.absolute()), node.body[0].lineno) not in self.covered]
+        for file in self._port.trees:
+            functions = {entry: node.name for entry, (home, node) in self._port.entries.items() if home == file}
+            left = [name for entry, name in functions.items() if entry not in self.covered]
             if left:
                 yield file.name if len(left) == len(functions) else f"{file.name} ({', '.join(left)})"
-
-
-def _has_code(function: ast.FunctionDef) -> bool:
-    """The methods of a protocol have only a docstring."""
-    return len(function.body) > 1 or ast.get_docstring(function) is None

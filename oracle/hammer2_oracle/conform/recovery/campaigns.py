@@ -1,4 +1,4 @@
-"""Run the plain port's search and machine on a port."""
+"""Run the plain port's search and machine on a port. They take the theorem's steps on one file."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
@@ -9,10 +9,11 @@ from hammer2_oracle.conform.recovery.conversations import Abandoned
 from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.conform.recovery.judgement import RecoveryJudgement, judge_sequence
 from hammer2_oracle.conform.recovery.stand_ins import standing_in
-from hammer2_oracle.terminal.garbage import rare_garbage_collection
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.plain.sequences.checks import DEEP_SCOPES, SCOPES, Check, Scope, run_machine, run_search
+from hammer2_proofs.plain.sequences.machine import FileMachine
 from hammer2_proofs.plain.sequences.program import Broken
+from hammer2_proofs.support.garbage import rare_garbage_collection
 
 OF_TWO_GROUPS: Final = ((Scope(("SM", "sm")), Groups.BOTH), (Scope(("SM",)), Groups.SOFT_SLAVES))
 
@@ -39,7 +40,7 @@ def planned(nodes: int, runs: int, seed: int, count: Callable[[], None]) -> Iter
     of_one_group = [(scope, Groups.ONE) for scope in (DEEP_SCOPES if nodes > 3 else SCOPES)]
     yield from searches([*of_one_group, *OF_TWO_GROUPS], range(1, 3))
     if runs:
-        yield Campaign(f"recovery: {runs:,} random sequences", partial(run_machine, seed, runs, count))
+        yield Campaign(f"recovery: {runs:,} random sequences", partial(run_machine, seed, runs, count, FileMachine))
     yield from searches(of_one_group, range(3, 4))
 
 

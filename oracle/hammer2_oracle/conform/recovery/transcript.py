@@ -16,7 +16,7 @@ from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.conform.recovery.stand_ins import replacing
 from hammer2_plain import failures, writes
 from hammer2_plain.structures import Chain
-from hammer2_proofs.plain.sequences.nodes import Fault
+from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.program import Program, Run, Step, drawn, tid_text
 from hammer2_spec.vocabulary import BrefType, PfsType
 
@@ -76,7 +76,7 @@ class _Recorder:
 
     def _call(self, name: str, method: Callable[..., Any], *arguments: Any) -> Any:  # noqa: ANN401 - any method
         if isinstance(chain := arguments[0], Chain):
-            if chain.parent is not None:  # a root has no faults
+            if chain.parent is not None:  # a root has no faults in these steps
                 self.events.append(f"{name}(node {chain.hmp})")
             return method(*arguments)
         named = zip(DISK_CALLS[name], arguments, strict=True)
@@ -115,7 +115,7 @@ def transcribe(program: Program) -> Transcript:
     # The contracts of the plain port make calls of their own.
     with replacing({each: partial(recorder.function, name, inspect.unwrap(each)) for name, each in functions.items()}):
         for position, step in enumerate(program.steps):
-            if not run.allows(step.name):
+            if not run.allows(step.name, *step.arguments):
                 continue
             recorder.events = []
             steps[position] = step, recorder.events
@@ -138,7 +138,7 @@ def compared(of_the_port: Transcript, of_the_plain_port: Transcript, groups: Gro
     roles = ", ".join(PfsType(role).name.lower() for role in pfs.types)
     if groups is Groups.SOFT_SLAVES:
         roles = roles.replace("slave", "soft_slave")
-    file_type = "an inode" if of_the_port.run.nodes.file_type == BrefType.INODE else "a data block"
+    file_type = "an inode" if of_the_port.run.nodes.kind.type == BrefType.INODE else "a data block"
     yield f"nodes: {roles}; stored count of masters {pfs.nmasters}; the file is {file_type}"
     if groups in SHOWN_AS:
         yield SHOWN_AS[groups]

@@ -16,9 +16,7 @@ from hammer2_plain.structures import Chain, Cluster, Item
 from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, MAXCLUSTER, ClusterFlag, Error
 
-REFERENCES: Final = 100
-"""Those of each chain. ``Nodes`` does not count them, because the cases of the operations check them."""
-WITHOUT_EFFECT: Final = ("chain_ref", "chain_drop", "chain_setflush", "kfree", "kprintf", "tsleep", "adjreadcounter")
+WITHOUT_EFFECT: Final = ("chain_setflush", "kprintf", "tsleep", "adjreadcounter")
 _packed: Final = lru_cache(pack)
 
 
@@ -29,7 +27,7 @@ def padded[T](values: list[T], filler: T) -> list[T]:
 
 def _data_of(chain: Chain) -> records.Runs | None:
     if chain.parent is None:
-        return [(INODE_BYTES, 0)]  # a root is always in memory, and no step reads it
+        return [(INODE_BYTES, 0)]  # no step reads a root's data
     return None if chain.data is None else _packed(bytes(chain.data))
 
 
@@ -60,7 +58,7 @@ class World:
         if chain in self._chains:
             return self._chains.index(chain)
         parent = self._number(chain.parent, new)
-        state = INODE_BYTES, chain.flags, chain.error, parent, chain.hmp, 0, REFERENCES, chain.locks, _data_of(chain)
+        state = chain.bytes, chain.flags, chain.error, parent, chain.hmp, 0, chain.refs, chain.locks, _data_of(chain)
         new.append(records.ChainRecord(*vars(chain.bref).values(), *state))  # type: ignore[call-arg]  # mypy cannot count the fields of the blockref
         self._chains.append(chain)
         return len(self._chains) - 1
@@ -89,9 +87,14 @@ class World:
                 found, key = self._nodes.chain_lookup(parent, call.key_next, call.key_beg, call.key_end, call.flags)
                 new: list[records.ChainRecord] = []
                 number = self._number(found, new)
-                if new:  # the port adds the lock itself
+                if new:  # the port adds the reference and the lock itself
+                    new[-1].refs -= 1
                     new[-1].locks -= 1
                 return {"ret": number, "key_next": key, "new": new}
+            case "chain_ref" | "chain_drop":
+                getattr(self._nodes, name)(self._chain(call.chain))
+            case "kfree":
+                self._nodes.kfree(self._clusters[0])
             case "kmalloc":
                 self._clusters.append(self._nodes.kmalloc())
             case "returned":

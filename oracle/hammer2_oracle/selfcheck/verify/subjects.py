@@ -26,12 +26,6 @@ class Share(NamedTuple):
 
 
 SHARES: Final = {
-    ("plain-port", Subject.ORIGINAL): Share(
-        ("--nodes", "3"),
-        200,
-        "The plain port keeps every write in any order of steps and faults on up to 3 nodes, and votes rightly on 8",
-        second_opinion="the induction on 5 nodes",
-    ),
     ("proofs", Subject.ORIGINAL): Share(("--solver", "z3"), 30, second_opinion="cvc5"),
     ("properties", Subject.ORIGINAL): Share(("--repaired",), 20, second_opinion="the table of minimal repairs"),
     ("contracts", Subject.ORIGINAL): Share(("original",), 45),

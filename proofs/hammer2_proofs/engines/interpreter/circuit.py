@@ -183,12 +183,11 @@ def first_possible(known: list[Condition], cases: list[Condition], seconds: floa
     """Return the position of the first case that can hold, or None. Each query builds on the earlier ones."""
     solver = _solver_for(known, EXCLUDING, cases)
     for position, case in enumerate(cases):
-        literal = _literal(case)
-        if search(solver, seconds, literal) is not None:  # perhaps only for fractions
+        if search(solver, seconds, _literal(case)) is not None:  # perhaps only for fractions
             excluded = [-each for each in cases[:position]]
             if solve([*known, *excluded, case], seconds):
                 return position
-        solver.add(z3.Not(literal))
+        solver.add(_literal(-case))
     return None
 
 

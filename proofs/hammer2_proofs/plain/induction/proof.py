@@ -15,7 +15,15 @@ from functools import partial
 from typing import Any, Final
 
 from hammer2_plain import marks, vote
-from hammer2_proofs.engines.interpreter.circuit import TRUE, Condition, Undecided, either, first_possible, models_for, solve
+from hammer2_proofs.engines.interpreter.circuit import (
+    TRUE,
+    Condition,
+    Undecided,
+    either,
+    first_possible,
+    models_for,
+    solve,
+)
 from hammer2_proofs.engines.interpreter.runs import Ending, Refusal
 from hammer2_proofs.engines.interpreter.shape import misfits
 from hammer2_proofs.engines.interpreter.values import Items, Value, adopted, boolean
@@ -41,7 +49,7 @@ class Induction:
         self._slots, self._port = slots, port
         self._seconds = 0.0
         self.reached: set[tuple[str, int]] = set()
-        """The files and lines of the port that the proved runs pass."""
+        """The file and the first line of each function of the port that a proved run enters."""
         self._new_template = partial(Template, Family[family.upper()], slots, places)
         self._template = self._new_template()
         # All templates have the same unknowns, so these are three copies of one state. The step changes the last.
@@ -76,16 +84,14 @@ class Induction:
                 self._first(known, [ending])
             known.append(-ending.when)
         endings, [(_, is_allowed)] = self._call(is_possible, self._assumed, name, *arguments)
-        if found := self._first(known, endings):
-            raise AssertionError(f"is_possible fails: {found.cause}")
-        known.append(self._interpreter.truth(is_allowed))
+        known.append(either(self._interpreter.truth(is_allowed), *[ending.when for ending in endings]))
         if not solve(known, self._seconds):  # such a proof would be vacuous
             raise AssertionError("no state has the invariant")
 
         # Do as ``Run.step`` does, and check the invariant again. The lemmas are about the sets that these runs count.
         self._interpreter.visited.clear()
-        endings = self._call(step, after, *arguments)[0]
-        visits = [visit for visit in self._interpreter.visited if self._port.has(visit[0])]
+        endings += self._call(step, after, *arguments)[0]
+        visits = [visit for visit in self._interpreter.visited if visit[:2] in self._port.entries]
         endings += self._check(Client.check, after) + self._call(Nodes.begin_step, after.nodes)[0]
         endings += self._check(check_invariant, after) + misfits(self._before, after, "client")
         known += self._interpreter.lemmas([is_master for is_master, _ in self._before.masters.entries])
@@ -110,7 +116,7 @@ class Induction:
 
     def _first(self, known: list[Condition], endings: list[Ending]) -> Ending | None:
         """Return the first ending that a run can have. Raises Unfit if that is a refusal."""
-        position = first_possible(known, [ending.when for ending in endings], self._seconds) if endings else None
+        position = first_possible(known, [ending.when for ending in endings], self._seconds)
         if position is not None and isinstance(endings[position], Refusal):
             refusal = endings[position]
             raise self._port.outside_the_dialect(refusal.file, refusal.line, refusal.cause)

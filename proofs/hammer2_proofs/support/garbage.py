@@ -1,4 +1,4 @@
-"""Tune the garbage collector for commands that read much data."""
+"""Tune the garbage collector for work that makes many objects."""
 
 import gc
 from collections.abc import Iterator
@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 @contextmanager
 def rare_garbage_collection() -> Iterator[None]:
-    """Make garbage collection rare. Records and blocks have no cycles, and collecting can double the run time."""
+    """Collect garbage rarely. Records, blocks and gates have no cycles, and collecting can double the run time."""
     before = gc.get_threshold()
     gc.set_threshold(200_000, *before[1:])
     try:
