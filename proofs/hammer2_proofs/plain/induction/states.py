@@ -57,7 +57,7 @@ class Template(Unknowns):
         self._roles = [self.one_of(*family.value) for _ in self._slots]
         self._stored_count = self.one_of(*STORED_COUNTS)
         self._kind = Kind(self.one_of(*TYPES), self.one_of(*SIZES))
-        self._places = tuple(Place(self.one_of(*DIRECTORIES), self.number()) for _ in range(places))
+        self._places: Any = tuple(Place(self.one_of(*DIRECTORIES), self._any_number()) for _ in range(places))
         self.masters = [options(role)[0][0] for role in self._roles]
         """The condition that each node is a master."""
         self._bytes: list[Number] = []
@@ -74,7 +74,7 @@ class Template(Unknowns):
 
     def any_start(self) -> Any:
         """Return a new client, which must be adopted yet."""
-        roles = [self._family.value[0] for _ in self._slots]
+        roles: list[int] = [self._family.value[0] for _ in self._slots]
         client: Any = Client(Nodes(roles, self._kind, self._places), roles, self._stored_count)
         client.nodes.pfs.types, client.nodes.pfs.nmasters = self._roles, self._stored_count
         client.masters, client.keepers, client.electors = (new_set(dict(enumerate(self.masters))) for _ in range(3))
@@ -117,7 +117,7 @@ class Template(Unknowns):
 
         for slot in slots:
             stored = tuple(self.one_of(None, self._any_entry(is_modified=False)) for _ in self._places)
-            nodes.disks[slot] = Disk(tuple(self._any_tid() for _ in DIRECTORIES), stored, self.number())
+            nodes.disks[slot] = Disk(tuple(self._any_tid() for _ in DIRECTORIES), stored, self._any_number())
             nodes.tables[slot] = [self.one_of(None, self._any_entry(self._any_bool())) for _ in self._places]
             parents = [self._any_directory(record) for record in nodes.directories[slot]]
             record = self._any_file(nodes, slot, parents)
@@ -138,7 +138,7 @@ class Template(Unknowns):
         return chain
 
     def _any_file(self, nodes: Nodes, slot: int, parents: list[Chain]) -> Record:
-        bref = Blockref(self.one_of(*TYPES), key=self.number(), mirror_tid=self._any_tid())
+        bref = Blockref(self.one_of(*TYPES), key=self._any_number(), mirror_tid=self._any_tid())
         chain = Chain(bref, self.one_of(*SIZES), hmp=slot, pmp=nodes.pfs, parent=self.one_of(None, *parents))
         chain.flags, chain.error = self.one_of(0, ChainFlag.MODIFIED), self.one_of(0, Error.IO, Error.CHECK)
         chain.refs, chain.locks = self.one_of(1, 2, 3), self.one_of(0, 1)
@@ -165,6 +165,9 @@ class Template(Unknowns):
     def _any_tid(self) -> Value:
         self._tids.append(self.number())
         return self._tids[-1]
+
+    def _any_number(self) -> Value:
+        return self.number()
 
     def _any_place(self) -> Value:
         return self.one_of(*range(len(self._places)))
