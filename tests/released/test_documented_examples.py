@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-EXAMPLES = Path(__file__).with_name("ef6ff98") / "examples"
+EXAMPLES = Path(__file__).with_name("086ab12") / "examples"
 PAGES = ["first-steps", "reference-cluster", "service", "use-a-cluster-from-python", "work-offline"]
 
 
