@@ -98,8 +98,18 @@ def guard_without_the_paths(held, source, target):
     return guard_without_the_root(held, source, target)
 
 
-def attach_without_a_copy(held, cparent, entry, key):
-    return topology.rename(held.below, cparent, entry, 0, Blockref(key=key))
+def delete_and_then_rename(below, source, key, target, new_key):
+    """It even tries to put the entry back, through new copies."""
+    with Held(below) as held:
+        source_guard, target_guard = callers.guard_both_paths(held, source, target)
+        new_parent = callers.find_room(held, target_guard, new_key)
+        old_parent = copy_of(held, source_guard, EXCLUSIVE)
+        entry = callers.find_existing(held, old_parent, key, EXCLUSIVE)
+        check(topology.delete(below, old_parent, copy_of(held, entry, EXCLUSIVE), 0))
+        if topology.rename(below, new_parent, copy_of(held, entry, EXCLUSIVE), 0, Blockref(key=new_key)):
+            old_parent = callers.find_room(held, source_guard, key)
+            topology.rename(below, old_parent, copy_of(held, entry, EXCLUSIVE), 0, Blockref(key=key))
+            raise Refused
 
 
 def write_with_one_modsync(below, file):
@@ -215,10 +225,10 @@ NEGLECTS = [
         DEADLOCK,
     ),
     neglect(
-        "a-move-guards-its-entry",
-        "attach",
-        attach_without_a_copy,
-        Scenario(("move-refused",), "alike", preemptions=0),
+        "a-move-is-one-operation",
+        "rename",
+        delete_and_then_rename,
+        Scenario(("move-refused",), "single", preemptions=0, faults=1),
         WRONG_CONTENT,
     ),
     neglect(

@@ -19,7 +19,7 @@ from hammer2_plain import loading, locking, structures, topology
 from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injected
 from hammer2_proofs.original.interleavings import check_implementation
 from hammer2_spec.original.semantics import REPAIRED, parse
-from hammer2_spec.vocabulary import BrefType, Error, PfsType
+from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, PfsType
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
@@ -93,6 +93,9 @@ def test_a_creation_marks_a_damaged_node_before_it_unlocks_the_parent():
     pfs = structures.Pfs([PfsType.MASTER], 1)
     marks_at_unlocks = []
 
+    def modify(chain, _flags):
+        chain.flags |= ChainFlag.MODIFIED
+
     def damage(parent, *_):
         parent.chain.error = Error.IO
         return Error.IO
@@ -100,6 +103,7 @@ def test_a_creation_marks_a_damaged_node_before_it_unlocks_the_parent():
     below = SimpleNamespace(
         kmalloc=structures.Cluster,
         kfree=lambda _: None,
+        chain_modify=modify,
         chain_create=damage,
         chain_unlock=lambda _: marks_at_unlocks.append(set(pfs.behind)),
     )

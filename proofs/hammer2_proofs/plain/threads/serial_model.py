@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from hammer2_proofs.plain.threads.tree import DIRECTORIES, NO_ROOM
 
 MOST_CHANGES = 8
-"""No call makes more changes. A change edits one byte, or inserts or removes one entry."""
+"""No call makes more changes. A change edits one byte, or inserts, removes or moves one entry."""
 
 
 class Refused(Exception):
@@ -108,16 +108,12 @@ class Serial:
         raise Refused
 
     def rename(self, source: Element, key: int, target: Element, new_key: int) -> None:
-        """Move an entry to a free key. If it finds no room there, put it back."""
-        if key not in source.entries or new_key in target.entries:
+        """Move an entry to a free key, as one change."""
+        if key not in source.entries or new_key in target.entries or new_key == NO_ROOM:
             raise Refused
         if source.entries[key].contains(target):
             raise Refused
-        entry = self.remove(source, key)
-        if new_key == NO_ROOM:
-            self.insert(source, key, entry)
-            raise Refused
-        self.insert(target, new_key, entry)
+        target.entries[new_key] = self.remove(source, key)
 
     def snapshot(self, name: str) -> None:
         """Add an entry to the super-root. Its content is that of the last flush, which this model lacks."""
