@@ -1,4 +1,4 @@
-"""Test a copy of the plain port: its machine, the search of every order, and the search of threads.
+"""Test a copy of the plain port: its machine, the search of every order, the search of threads, and runs on a tree.
 
 Each piece imports the copy for itself, and is meant to run in a process of its own, as under ``results_of``.
 """
@@ -33,7 +33,9 @@ if TYPE_CHECKING:
 
 # ruff: noqa: PLC0415 - the checks must be imported inside ``importing``
 
-PARTS: Final = ("machine", "search", "threads")
+PARTS: Final = ("machine", "search", "threads", "tree")
+WITH_A_SEED: Final = ("machine", "tree")
+WITH_CALLERS: Final = ("threads", "tree")
 SHIPPED_CALLERS: Final = EXAMPLES / "repaired" / "callers.py"
 SCENARIOS_IN_A_PIECE: Final = 50
 MAX_CPU_SECONDS = 15
@@ -59,7 +61,7 @@ class Request(NamedTuple):
         words = ["test", from_here(str(self.folder))]
         words += ["--only", self.only] if self.only else []
         words += ["--deep"] if self.deep else []
-        words += ["--seed", str(self.seed)] if self.only in (None, "machine") else []
+        words += ["--seed", str(self.seed)] if self.only in (None, *WITH_A_SEED) else []
         words += ["--callers", from_here(str(self.callers))] if self.callers else []
         words += ["--scenario", self.scenario] if self.scenario else []
         if self.schedule is not None:
@@ -76,7 +78,7 @@ def pieces_of(request: Request) -> list[Callable[[], None]]:
         raise click.ClickException("PYTHONOPTIMIZE or -O removes the assertions that are tested; run this without it")
     pieces: list[Callable[[], None]] = []
     for part in [request.only] if request.only else PARTS:
-        of_part = request._replace(only=part, callers=request.callers if part == "threads" else None)
+        of_part = request._replace(only=part, callers=request.callers if part in WITH_CALLERS else None)
         try:
             count = in_subprocess(partial(_count_or_cause, of_part), MAX_CPU_SECONDS)
         except Died as death:
@@ -128,8 +130,8 @@ def _checks(request: Request) -> Iterator[list[Callable[[], str]]]:
     """Import the copy, and yield the checks of one part."""
     no_files = {"HYPOTHESIS_STORAGE_DIRECTORY": os.devnull}
     with patch.dict(os.environ, no_files), importing(package_in(request.folder)):
-        if request.only == "threads":
-            with _checks_of_threads(request) as checks:
+        if request.only in WITH_CALLERS:
+            with (_checks_of_threads if request.only == "threads" else _checks_of_the_tree)(request) as checks:
                 yield checks
             return
         from hammer2_proofs.plain.sequences.checks import machine_checks, search_checks
@@ -145,9 +147,30 @@ def _checks(request: Request) -> Iterator[list[Callable[[], str]]]:
 
 @contextmanager
 def _checks_of_threads(request: Request) -> Iterator[list[Callable[[], str]]]:
+    scenarios = _scenarios(request)
+    functions = {call.function for each in scenarios if not each.variant for call in each.threads().values()}
+    with _callers(request, functions - {"disconnect"}) as callers:
+        starts = range(0, len(scenarios), SCENARIOS_IN_A_PIECE)
+        yield [partial(_search, request, callers, scenarios, start) for start in starts]
+
+
+@contextmanager
+def _checks_of_the_tree(request: Request) -> Iterator[list[Callable[[], str]]]:
+    from hammer2_proofs.plain.tree.calls import OF_THE_CALLERS, Further
+    from hammer2_proofs.plain.tree.runs import Failure, tree_checks
+
+    with _callers(request, {*OF_THE_CALLERS}) as callers:
+        try:
+            yield tree_checks(request.seed, request.deep, {1: callers, 2: Further(_load(SHIPPED_CALLERS)).install()})
+        except Failure as failure:
+            raise _failure(str(failure), request) from None
+
+
+@contextmanager
+def _callers(request: Request, functions: set[str]) -> Iterator[ModuleType]:
+    """Yield the callers under test, which must have these functions."""
     from hammer2_plain import vote
 
-    scenarios = _scenarios(request)
     homes = _homes_of_callers(request)
     file = request.callers or next(home / "callers.py" for home in homes if (home / "callers.py").is_file())
     with (
@@ -157,11 +180,9 @@ def _checks_of_threads(request: Request) -> Iterator[list[Callable[[], str]]]:
         patch("time.sleep", _refuse_to_sleep),
     ):
         callers = _load(file)
-        functions = {call.function for each in scenarios if not each.variant for call in each.threads().values()}
-        if absent := {"Refused", *functions} - {"disconnect", *vars(callers)}:
+        if absent := {"Refused", *functions} - {*vars(callers)}:
             raise Unfit(from_here(str(file)), 1, f"the callers lack {', '.join(sorted(absent))}")
-        starts = range(0, len(scenarios), SCENARIOS_IN_A_PIECE)
-        yield [partial(_search, request, callers, scenarios, start) for start in starts]
+        yield callers
 
 
 def _scenarios(request: Request) -> list["Scenario"]:

@@ -23,33 +23,36 @@ def _choices(_context: click.Context, _parameter: click.Parameter, text: str | N
 
 @click.command("test")
 @click.argument("folder", type=click.Path(exists=True, file_okay=False, path_type=Path))
-@click.option("--only", type=click.Choice(["machine", "search", "threads"]), help="Run only this part.")
-@click.option("--deep", is_flag=True, help="Add the long searches.")
+@click.option("--only", type=click.Choice(["machine", "search", "threads", "tree"]), help="Run only this part.")
+@click.option("--deep", is_flag=True, help="Add the long searches, and more random runs.")
 @seed_option()
 @click.option(
     "--callers",
     type=click.Path(exists=True, dir_okay=False, path_type=Path),
-    help="Run these callers as threads.  [default: FOLDER/callers.py, or else the shipped file]",
+    help="Run these callers as threads, and on the tree.  [default: FOLDER/callers.py, or else the shipped file]",
 )
 @click.option("--scenario", metavar="PATTERN", help="Run only the scenarios of threads that match, such as 'write+*'.")
 @click.option("--schedule", metavar="CHOICES", callback=_choices, help="With --scenario: replay a printed schedule.")
 def test(**options: Any) -> ExitStatus:  # noqa: ANN401 - the fields of a Request
     """Test the copy of the plain port that `harness plain` has written into FOLDER.
 
-    This runs the state machine, the search of every order of its steps, and the search of threads, and stops at the
-    first failure. It imports and runs the folder's modules, so give it only code that you trust.
+    This runs the state machine, the search of every order of its steps, the search of threads, and random runs on a
+    tree of directories. It stops at the first failure. It imports and runs the folder's modules, so give it only code
+    that you trust.
     """
-    from hammer2_proofs.plain.testing import PARTS, Request, pieces_of
+    from hammer2_proofs.plain.testing import PARTS, WITH_A_SEED, WITH_CALLERS, Request, pieces_of
 
     request = Request(**options)
     if request.schedule is not None and request.scenario is None:
         raise click.UsageError("--schedule needs --scenario")
-    if request.only not in (None, "threads") and (request.callers or request.scenario is not None):
-        raise click.UsageError(f"--callers and --scenario do not apply to --only {request.only}; leave them out")
+    if request.only not in (None, *WITH_CALLERS) and request.callers:
+        raise click.UsageError(f"--callers does not apply to --only {request.only}; leave it out")
+    if request.only not in (None, "threads") and request.scenario is not None:
+        raise click.UsageError(f"--scenario does not apply to --only {request.only}; leave it out")
     if request.scenario is not None:
         request = request._replace(only="threads")
     pieces = pieces_of(request)
-    if request.only in (None, "machine"):
+    if request.only in (None, *WITH_A_SEED):
         click.echo(f"Seed: {request.seed}")
     try:
         list(results_of(operator.call, pieces))

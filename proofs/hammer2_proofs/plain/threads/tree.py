@@ -1,4 +1,4 @@
-"""A chain layer for several threads, with directories, indirect blocks, locks and references. It has no flush.
+"""A chain layer for several threads, with directories, indirect blocks, locks and references. tree/ adds disks.
 
 As in 2015, a search unlocks each block table that it leaves, and an insertion into a full table locks the entries that
 it moves. Each read and each write can fail, and each insertion can find its node full.
@@ -88,6 +88,9 @@ def entries_of(table: Block) -> dict[int, Block]:
 class Tree:
     """One PFS. This implements ``Filesystem``. A chain's ``hmp`` is its slot."""
 
+    halves: tuple[int, ...] = (0,)
+    """The halves of a table's keys that can get an indirect block: 0 is the lower one, and 1 the upper one."""
+
     def __init__(self, nodes: tuple[Node, ...], schedule: Schedule) -> None:
         self.nodes = nodes
         self.schedule = schedule
@@ -144,18 +147,20 @@ class Tree:
             self.places[chain.name] = block(owner_of(table)).name, chain.bref.key
 
     def _split(self, table: Block) -> tuple[Block | None, list[Block]]:
-        """Give a full table an indirect block for the lower half of its keys. Return it, and the entries to move."""
+        """Give a full table an indirect block for one half of its keys. Return it, and the entries to move."""
         if len(table.children) < self.nodes[table.hmp].capacity:
             return None, []
-        bref = Blockref(BrefType.INDIRECT, key=0, keybits=KEYBITS - 1)
+        first_key, keybits = 0, KEYBITS - 1
         if table.bref.type == BrefType.INDIRECT:
-            bref.key, bref.keybits = table.bref.key, table.bref.keybits - 1
-        moved = [child for child in table.children if last_key(child) < bref.key + (1 << bref.keybits)]
-        if len(moved) < 2:
-            return None, []
-        indirect = self._new(table.hmp, "", table.pmp, bref, INODE_BYTES)
-        self._move(indirect, table)
-        return indirect, moved
+            first_key, keybits = table.bref.key, table.bref.keybits - 1
+        for half in self.halves:
+            moved = [child for child in table.children if (last_key(child) - first_key) >> keybits == half]
+            if len(moved) > 1:
+                bref = Blockref(BrefType.INDIRECT, key=first_key + (half << keybits), keybits=keybits)
+                indirect = self._new(table.hmp, "", table.pmp, bref, INODE_BYTES)
+                self._move(indirect, table)
+                return indirect, moved
+        return None, []
 
     def _has_fault(self, chain: Chain, fault: str) -> bool:
         if not self.schedule.has_fault(f"{chain} {fault}"):
@@ -179,7 +184,7 @@ class Tree:
 
     def place_of(self, inode: Cluster) -> tuple[Cluster, int]:
         """Return an inode's directory and key."""
-        directory, key = self.places[block(inode.member(0)).name]
+        directory, key = self.places[block(next(iter(inode.members().values()))).name]
         return self.kept[directory], key
 
     def disconnect(self, slot: int) -> None:
@@ -259,7 +264,7 @@ class Tree:
 
         while not block(parent.chain).error:
             table = block(parent.chain)
-            entry = first_entry(table, key_beg, key_end)
+            entry = self.entry_in(table, key_beg, key_end)
             if entry is None:
                 if covers(table, key_beg, key_end):
                     return None, 0
@@ -275,6 +280,10 @@ class Tree:
                 return entry, last_key(entry) + 1
         self.schedule.pause(f"sees the error of {parent.chain}")
         return None, 0
+
+    def entry_in(self, table: Block, key_beg: int, key_end: int) -> Block | None:
+        """Return what a search finds in one table."""
+        return first_entry(table, key_beg, key_end)
 
     def _ascend(self, parent: Item, shared: int) -> None:
         table = block(parent.chain)
@@ -381,9 +390,12 @@ class Tree:
             block(parent).children.remove(block(chain))
             chain.parent = None
 
-    def chain_resize(self, _ip: Inode | None, _parent: Chain, _chain: Chain, _nradix: int, _flags: int) -> None:
-        """Fail the run, because all blocks of this model keep their size."""
-        self.schedule.fail("this chain layer cannot resize")
+    def chain_resize(self, _ip: Inode | None, _parent: Chain, chain: Chain, nradix: int, flags: int) -> None:
+        """Modify a chain, and cut its data or fill it with zeros."""
+        self.chain_modify(chain, flags)
+        chain.bytes = 1 << nradix
+        if chain.data is not None:
+            chain.data = chain.data[: chain.bytes].ljust(chain.bytes, b"\0")
 
     def inode_create(self, hmp: int, name: str, flags: int) -> tuple[Inode, Cluster] | None:
         """Create a directory under one super-root. The name is its key."""
