@@ -100,8 +100,8 @@ class StoredTree(Unchecked):
         if table.hmp not in self.disconnected or leads_down:
             return entry
         name = block(owner_of(table)).name
-        [directory] = [chain for chain in chains_from(self.disks[table.hmp]) if chain.name == name]
-        for key, stored in sorted(entries_of(directory).items()):
+        on_disk = next((entries_of(each) for each in chains_from(self.disks[table.hmp]) if each.name == name), {})
+        for key, stored in sorted(on_disk.items()):
             if key_beg <= key <= key_end and covers(table, key, key):
                 self.blocks.append(clone(stored, table.hmp, table))
                 return self.blocks[-1]
