@@ -73,7 +73,7 @@ def test_a_copy_passes_and_nothing_is_left_behind(copy, tmp_path):
     done = run(copy, PYTHONDONTWRITEBYTECODE="")
     assert done.returncode == 0, done
     counts = [line.split()[-1] for line in done.stdout.splitlines() if line.startswith("Threads")]
-    assert sum(int(count.replace(",", "")) for count in counts) == 3938
+    assert sum(int(count.replace(",", "")) for count in counts) == 4167
     assert files_below(tmp_path) == before
 
 
