@@ -73,7 +73,7 @@ def test_a_copy_passes_and_nothing_is_left_behind(copy, tmp_path):
     done = run(copy, PYTHONDONTWRITEBYTECODE="")
     assert done.returncode == 0, done
     counts = [line.split()[-1] for line in done.stdout.splitlines() if line.startswith("Threads")]
-    assert sum(int(count.replace(",", "")) for count in counts) == 3938
+    assert sum(int(count.replace(",", "")) for count in counts) == 4167
     assert files_below(tmp_path) == before
 
 
@@ -195,7 +195,10 @@ def test_bad_input_is_refused(copy):
     refusal(copy, "--scenario=write+*", "--schedule=0:1")
     refusal(copy, TWO_WRITES, "--schedule=first")
     refusal(copy, TWO_WRITES, "--only=machine")
+    refusal(copy, TWO_WRITES, "--only=tree")
+    refusal(copy, "--callers", copy / "callers.py", "--only=search")
     (copy / "callers.py").write_text("class Refused(Exception): pass")
     assert "write" in refusal(copy, TWO_WRITES)
+    assert "rename" in refusal(copy, "--only=tree")
     (copy / "hammer2_plain/__init__.py").unlink()
     assert "0.11.0" in refusal(copy / "hammer2_plain")
