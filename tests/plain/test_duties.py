@@ -1,6 +1,5 @@
 """Each of these duties is needed: a scenario passes with the duty, and fails without it."""
 
-from dataclasses import replace
 from functools import partial
 from types import SimpleNamespace
 
@@ -357,9 +356,9 @@ def test_inode_create_flags_a_damaged_super_root_only_if_it_uses_create(layer, f
 
 def test_two_outvoted_masters_stop_without_a_mark_until_a_resync():
     nodes = Nodes([PfsType.MASTER] * 2)
-    nodes.disks[1] = replace(nodes.disks[1], tid=0, file_tid=0)  # the content is the same
+    nodes.disks[1] = nodes.disks[1]._replace(tids=(0, 0))  # the content is the same
     nodes.remount(1)
-    assert lookups.lookup_init(nodes, nodes.root, 0) is None
+    assert lookups.lookup_init(nodes, nodes.inodes[0], 0) is None
     assert nodes.pfs.behind == set()
     assert failures.resync(nodes, nodes.pfs, 1) == 0
-    assert lookups.lookup_init(nodes, nodes.root, 0) is not None
+    assert lookups.lookup_init(nodes, nodes.inodes[0], 0) is not None

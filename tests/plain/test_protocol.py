@@ -9,21 +9,23 @@ import pytest
 
 from hammer2_plain import failures
 from hammer2_plain.structures import EPOCH
-from hammer2_proofs.plain.sequences.nodes import FIRST_CONTENT, Fault
+from hammer2_proofs.plain.sequences.faults import IN_A_DIRECTORY, Fault
+from hammer2_proofs.plain.sequences.media import FIRST_CONTENT
 from hammer2_proofs.plain.sequences.program import PlannedNodes, Run, Step
 from hammer2_proofs.plain.sequences.search import Search
 from hammer2_spec.replication import survival
 from hammer2_spec.replication.survival import Phase, Tid
-from hammer2_spec.vocabulary import BrefType, PfsType
+from hammer2_spec.vocabulary import PfsType
 
 CLIENT = 0
+FAULTS = [fault for fault in Fault if fault not in IN_A_DIRECTORY]
 
 
 class Followed(PlannedNodes):
     """Masters, with a state of the abstract protocol beside them."""
 
-    def __init__(self, roles, file_type):
-        super().__init__(roles, file_type)
+    def __init__(self, roles, *files):
+        super().__init__(roles, *files)
         self.abstract = survival.State((survival.Master(),) * len(roles), (survival.Client(),))
         self.voters = []
 
@@ -55,12 +57,12 @@ class Followed(PlannedNodes):
             self.follow(survival.win, CLIENT, tid)
         elif tid != client.version.tid:
             self.commit()
-            self.follow(survival.begin, CLIENT, tid, frozenset({disk.content}))
+            self.follow(survival.begin, CLIENT, tid, frozenset({disk.contents()[0]}))
         self.follow(survival.send, CLIENT, slot)
         self.follow(survival.accept, slot)
         self.follow(survival.flush, slot)
         self.follow(survival.confirm, CLIENT, slot)
-        assert max(self.abstract.masters[slot].disk.writes, default=FIRST_CONTENT) == disk.content
+        assert max(self.abstract.masters[slot].disk.writes, default=FIRST_CONTENT) == disk.contents()[0]
 
 
 class FollowedRun(Run):
@@ -80,14 +82,14 @@ def random_steps(masters, random):
     for _ in range(40):
         names = random.choice([["restart"], ["resync"], ["resync"], ["look_up", "write", "unlock", "flush"]])
         for name in names:
-            faults = [(node, fault, 1) for node in range(masters) for fault in Fault if random.random() < 0.08]
+            faults = [(node, fault, 1) for node in range(masters) for fault in FAULTS if random.random() < 0.08]
             yield Step(name, (random.randrange(masters),) if name == "resync" else (), tuple(faults))
 
 
 def follow(masters, seed):
     run = FollowedRun("M" * masters)
     for name, arguments, faults in random_steps(masters, Random(seed)):
-        if run.allows(name):
+        if run.allows(name, *arguments):
             run.take(name, *arguments, faults=faults)
     return run
 
@@ -95,7 +97,7 @@ def follow(masters, seed):
 @pytest.mark.parametrize("masters", [3, 4, 5])
 def test_random_runs_are_runs_of_the_protocol(masters):
     runs = [follow(masters, seed) for seed in range(10)]
-    assert sum(run.client.durable != FIRST_CONTENT for run in runs) >= 5
+    assert sum(run.client.durable[0] != FIRST_CONTENT for run in runs) >= 5
 
 
 @pytest.mark.parametrize("roles", ["M", "MM", pytest.param("MMM", marks=pytest.mark.long)])
@@ -107,6 +109,6 @@ def test_every_step_of_the_search_is_a_step_of_the_protocol(roles, monkeypatch):
 
 def test_the_protocol_refuses_a_mount_without_promises(monkeypatch):
     monkeypatch.setattr(Followed, "promise", lambda *_: 0)
-    nodes = Followed([PfsType.MASTER] * 3, BrefType.DATA)
+    nodes = Followed([PfsType.MASTER] * 3)
     with pytest.raises(AssertionError, match="the protocol refuses win"):
         failures.mount(nodes, nodes.pfs)

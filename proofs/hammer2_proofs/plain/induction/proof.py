@@ -51,20 +51,30 @@ class Induction:
         self.reached: set[tuple[str, int]] = set()
         """The file and the first line of each function of the port that a proved run enters."""
         self._new_template = partial(Template, Family[family.upper()], slots, places)
+        self._begin()
+
+    def _begin(self) -> None:
         self._template = self._new_template()
         # All templates have the same unknowns, so these are three copies of one state. The step changes the last.
         self._before, self._assumed = (self._new_template().any_state() for _ in range(2))
         self._after = self._template.any_state()
         self._chances: list[Chance] = []
-        self._interpreter = Fenced({Nodes.happens: self._happens}, slots, port)
+        self._interpreter = Fenced({Nodes.happens: self._happens}, self._slots, self._port)
         # The goals on the votes prove the contracts of these functions. Their bodies run here too.
         self._interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}
 
     def prove(self, name: str, seconds: float) -> str | None:
         """Prove the start or a step. Return None, or a program that breaks the theorem. Raises Undecided."""
         self._seconds = seconds
+        if name == "resync":  # z3 is several times faster if it knows the node
+            for node in range(self._slots):
+                if program := self._prove_step(name, [node]):
+                    return program
+                self._begin()
+            return None
         if name != START:
-            return self._prove_step(name)
+            parameters = [*inspect.signature(STEPS[name]).parameters][1:]
+            return self._prove_step(name, [*map(self._template.any_argument, parameters)])
         if solve([a_lemma_fails(self._slots)], self._seconds):
             raise AssertionError("a lemma on quorums is false")
         client = adopted(self._new_template().any_start(), {})
@@ -73,9 +83,8 @@ class Induction:
             raise Undecided(f"the start lacks the invariant: {found.cause}")
         return None
 
-    def _prove_step(self, name: str) -> str | None:
+    def _prove_step(self, name: str, arguments: list[Value]) -> str | None:
         step, template, after = STEPS[name], self._template, self._after
-        arguments = [template.any_argument(parameter) for parameter in [*inspect.signature(step).parameters][1:]]
 
         # Assume that the check of the invariant has none of its endings, and that the step is possible.
         known: list[Condition] = []
