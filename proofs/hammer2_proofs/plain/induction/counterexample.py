@@ -29,7 +29,7 @@ RESTART = (Step("flush"), Step("restart"), Step("flush"))
 SEQUELS = (
     (*UNLOCK, Step("lock_kept"), Step("write"), *UNLOCK, Step("forget"), *RESTART, *READ_ALL),
     (*UNLOCK, Step("flush"), *READ_ALL, *RESTART, *READ_ALL),
-    (Step("scan_on", (KEY_MAX,)), Step("write"), Step("delete"), *UNLOCK, *READ_ALL),
+    (Step("scan_on", (KEY_MAX,)), Step("write"), Step("delete"), *UNLOCK, Step("flush"), *READ_ALL),
 )
 """A step may break only the invariant. One of these may then break the theorem."""
 
@@ -137,10 +137,15 @@ def _ways_to(client: Any) -> Iterator[list[Step]]:
         yield [*first, *resyncs, *then, *locks, *disconnects]
 
 
+def _needs_the_kept_file(client: Any) -> bool:
+    """A kept cluster that lacks every sound node may name a file that is long gone."""
+    return client.file is not None or (client.kept is not None and not client.sound <= client.unkept)
+
+
 def _making_the_files(client: Any) -> Iterator[Step]:
     """The kept file stands in its place, even if it is to be deleted."""
     for place, (number, key) in enumerate(client.nodes.places):
-        content = client.content if client.kept and place == client.place else client.expected[place]
+        content = client.content if _needs_the_kept_file(client) and place == client.place else client.expected[place]
         yield from (Step("lock_directory", (number,)), Step("look_up", (key, key)))
         yield from [Step("create", (key,)), Step("write", tuple(content))] if content else [Step("delete")]
         yield from UNLOCK
@@ -151,7 +156,7 @@ def _taking_the_locks(client: Any) -> Iterator[Step]:
         return tuple((node, fault, 1) for node in sorted(nodes & client.sound))
 
     number, key = client.nodes.places[client.place]
-    if client.kept is not None:
+    if _needs_the_kept_file(client):
         lacking = client.unlisted if client.is_found else client.unkept
         yield Step("lock_directory", (number,), failing(Fault.LIST, lacking))
         yield Step("look_up", (key, key), failing(Fault.LOAD, client.unread if client.is_found else set()))
