@@ -6,7 +6,7 @@ import pytest
 
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.copies import Unfit
-from hammer2_proofs.plain.run import Case, Proof, cases_for
+from hammer2_proofs.plain.run import KEYS, Case, Proof, cases_for
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
 from tests.plain.wrong_copies import MISREADABLE_COPIES, WRONG_COPIES, edited_copy
@@ -17,12 +17,15 @@ BEYOND_ANY_SEARCH = {"the-hundredth-write-is-not-copied", "flush-keeps-one-byte-
 IN_CI = {
     *("flush-reads-the-marks-once", "mount-needs-all-masters", "mount-is-naive", "resync-tries-one-source"),
     *("modsync-does-not-copy-an-inode", "lock-votes-before-it-loads", "unlock-releases-six-slots"),
-    "flush-takes-an-error-for-flags",
+    *("flush-takes-an-error-for-flags", "move-puts-nothing-back", "a-marked-node-votes", "a-read-moves-the-focus"),
+    *("mount-corrects-the-count-of-masters", "mount-leaves-no-tid", "an-epoch-has-one-tid"),
+    *("unlock-only-resets-the-count", "modify-only-sets-the-flag", "parent-keeps-a-reference"),
 }
 
 
 def answer_on(folder, edit):
-    case = Case(edit.get("nodes", 3), edit.get("family", "hard"), edit["step"])
+    nodes = edit.get("nodes", 3)
+    case = Case(nodes, edit.get("family", "hard"), edit["step"], keys=KEYS if nodes <= 3 else 1)
     return Proof(edited_copy(folder, edit)).induct(case)[0]
 
 
@@ -36,7 +39,7 @@ def test_a_wrong_copy_is_refuted_by_a_program_that_the_port_passes(name, tmp_pat
         return
     assert answer.status is Status.REFUTED, answer.detail
     program = [line for line in answer.detail.splitlines() if line.startswith(("from ", "run"))]
-    assert 2 < len(program) <= 15
+    assert 2 < len(program) <= 18
     exec("\n".join(program), {})  # noqa: S102 - our own output
 
 
@@ -63,10 +66,53 @@ def test_an_invariant_that_is_only_too_weak_leaves_a_copy_undecided(tmp_path):
     assert (answer.status, "too weak" in answer.detail, "node 2" in answer.detail) == (Status.UNDECIDED, True, True)
 
 
-def test_the_steps_run_the_operations_of_the_theorem():
+@pytest.mark.parametrize("line", ["disks.lost.discard(slot)", "disks.time = 0", "disks.disconnect(slot)"])
+def test_a_copy_that_touches_the_record_of_the_nodes_is_refused(line, tmp_path):
+    old = "        error = disks.sync("
+    with pytest.raises(Unfit, match="chain layer"):
+        answer_on(
+            tmp_path, {"file": "failures.py", "old": old, "new": f"        {line}\n{old}", "step": "flush", "nodes": 1}
+        )
+
+
+def test_a_check_that_would_change_the_state_is_refused(tmp_path):
+    """The invariant calls ``members``. What it changed there would be assumed of the next step's state."""
+    edit = {
+        "file": "structures.py",
+        "old": "        members = {}\n",
+        "new": "        members = {}\n        self.error = 0\n",
+    }
+    with pytest.raises(Unfit, match="during a check"):
+        answer_on(tmp_path, edit | {"step": "disconnect", "nodes": 1})
+
+
+def test_no_pass_is_possible_before_the_proof_has_reached_each_operation():
     proof = Proof(PLAIN_PORT)
-    assert proof.run_induction(cases_for([2])) is ExitStatus.AGREE
+    *others, move = (case for case in cases_for([1]) if case.family == "hard")
+    assert proof.run_induction(others) is ExitStatus.AGREE
+    with pytest.raises(Unfit, match=r"topology\.move"):
+        proof.require_all_operations()
+    assert proof.run_induction([move]) is ExitStatus.AGREE
+    proof.require_all_operations()
     left = " ".join(proof.not_proved())
-    assert [name for name in ("copy_inode", "modsync", "failures.py", "lookup_init") if name in left] == []
-    assert "topology.py" in left
-    assert "drop" in left  # a lookup calls it only in a branch that these steps never take
+    assert [name for name in ("modsync", "failures.py", "lookups.py", "topology.py") if name in left] == []
+    assert "restart_at_the_directory" in left  # a search calls it only in a branch that these steps never take
+
+
+def test_a_copy_without_an_operation_of_the_theorem_is_refused(tmp_path):
+    with pytest.raises(Unfit, match="move is missing"):
+        Proof(edited_copy(tmp_path, {"file": "topology.py", "old": "def move(", "new": "def shift("}))
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        name if name == "unlock-releases-six-slots" else pytest.param(name, marks=pytest.mark.long)
+        for name, edit in WRONG_COPIES.items()
+        if edit.get("nodes", 3) > 3
+    ],
+)
+def test_a_mistake_beyond_the_default_bound_is_refuted_by_the_machine(name, tmp_path):
+    proof = Proof(edited_copy(tmp_path, WRONG_COPIES[name]))
+    assert proof.run_machine() is ExitStatus.DIFFER
+    assert "run.take(" in proof.answers[-1].detail

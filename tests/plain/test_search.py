@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from hammer2_proofs.plain.copies import importing
-from hammer2_proofs.plain.sequences import search
+from hammer2_proofs.plain.sequences import Run, search
 from hammer2_proofs.plain.sequences.invariant import check_invariant
 from tests.plain.wrong_copies import WRONG_COPIES, edited_copy
 from tests.support.paths import ROOT
@@ -44,7 +44,10 @@ def test_the_search_refutes_a_wrong_copy_with_a_short_program(name, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=long) for seed in range(1, 5))])
-@pytest.mark.parametrize("name", ["no-marks", "flush-reads-the-marks-once", pytest.param("mount-is-naive", marks=long)])
+@pytest.mark.parametrize(
+    "name",
+    ["no-marks", "flush-reads-the-marks-once", "move-puts-nothing-back", pytest.param("mount-is-naive", marks=long)],
+)
 def test_the_machine_finds_a_wrong_copy_and_its_program_fails_in_that_folder(name, seed, tmp_path):
     report = report_of(edited_copy(tmp_path, WRONG_COPIES[name]), "run_machine", seed, 1000)
     assert 0 < report.count("run.take(") <= 15
@@ -56,8 +59,8 @@ def test_the_machine_finds_a_wrong_copy_and_its_program_fails_in_that_folder(nam
 @pytest.mark.parametrize(
     ("roles", "count"),
     [
-        *[("M", 12), ("MM", 76), ("SM", 73), ("sm", 73), ("mm", 126)],
-        *(pytest.param(*case, marks=long) for case in [("SMM", 430), ("smm", 716), ("MMM", 4210)]),
+        *[("M", 11), ("MM", 71), ("SM", 69), ("sm", 72), ("mm", 120)],
+        *(pytest.param(*case, marks=long) for case in [("SMM", 430), ("smm", 716), ("MMM", 3928)]),
     ],
 )
 def test_every_state_has_the_invariant_on_which_the_reductions_rely(roles, count):
@@ -65,6 +68,33 @@ def test_every_state_has_the_invariant_on_which_the_reductions_rely(roles, count
     for state in states:
         check_invariant(state.run().client)
     assert len(states) == count
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("roles", "steps"), [("M", 4), ("mm", 3)])
+def test_every_state_of_the_directories_has_the_invariant(roles, steps):
+    states = list(search.DirectorySearch(roles, search.Bound(steps, faults=1)).states())
+    for state in states:
+        check_invariant(state.run().client)
+    assert {step.name for state in states for step in state.steps} >= {"create", "delete", "move", "scan_on"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "roles"),
+    [("a-marked-node-votes", "M"), ("create-ignores-the-child-error", "M"), ("move-puts-nothing-back", "MM")],
+)
+def test_the_search_of_the_directories_refutes_a_wrong_copy(name, roles, tmp_path):
+    report = report_of(edited_copy(tmp_path, WRONG_COPIES[name]), "search_directories", (roles,), search.Bound(4, 1))
+    exec(program_in(report), {})  # noqa: S102 - the program must pass on the port itself
+
+
+def test_a_step_that_is_not_possible_does_nothing_and_an_unknown_one_is_an_error():
+    run = Run()
+    run.take("delete")
+    assert run.nodes.time == 1
+    with pytest.raises(ValueError, match="no step"):
+        run.take("unlink")
 
 
 @pytest.mark.slow
@@ -82,7 +112,7 @@ def test_a_search_that_tells_more_states_apart_finds_no_further_class(monkeypatc
 
     def finer(client):
         nodes = client.nodes
-        memory = [(file.flags, file.error, nodes.content(file.hmp) == client.expected) for file in nodes.files]
+        memory = [(slot in nodes.lost, nodes.contents(slot) == client.expected) for slot in nodes.slots]
         distance = (nodes.volume_tids[0] >> 32) - (nodes.volume_tids[1] >> 32)
         return summary(client), tuple(memory), max(-3, min(distance, 3))
 
