@@ -117,6 +117,13 @@ class CallLog:
         self.calls.append(Call("damaged parent", parent, has_failed=True, error=parent.error))
         return True
 
+    def _note_unfilled(self, element: Chain | None) -> bool:
+        """Return whether an insertion has failed to write its element."""
+        if element is None or not element.error:
+            return False
+        self.calls.append(Call("damaged element", element, has_failed=True, error=element.error))
+        return True
+
     async def create(
         self,
         parent: ClusterItem,
@@ -131,7 +138,7 @@ class CallLog:
         previous, supplied = parent.chain, item.chain
         error = await self._below.create(parent, item, pmp, key, keybits, type, bytes, flags)
         self._note_move(previous, parent)
-        has_failed = self._note_damage(parent.chain) or error != 0
+        has_failed = any([self._note_damage(parent.chain), self._note_unfilled(item.chain), error])
         if supplied is None and item.chain is not None:
             self.gains.append((item.chain, 1, 1))
         self.calls.append(Call("create", parent, (pmp, type, bytes, flags), has_failed, item.chain, error))
@@ -141,7 +148,9 @@ class CallLog:
         previous = parent.chain
         await self._below.rename(parent, chain, bref, flags)
         self._note_move(previous, parent)
-        has_failed = self._note_damage(parent.chain) or chain.parent is not parent.chain
+        has_failed = any(
+            [self._note_damage(parent.chain), self._note_unfilled(chain), chain.parent is not parent.chain]
+        )
         self.calls.append(Call("rename", chain, (flags,), has_failed))
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:

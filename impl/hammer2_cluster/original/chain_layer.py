@@ -110,13 +110,14 @@ class ChainLayer(Kernel, Protocol):
 
         Assumes that a lookup has moved the parent slot to where the key belongs. A new chain is locked, referenced and
         MODIFIED, with zeroed data and tid 0. If an indirect block is inserted, the parent slot moves to it. After an
-        error (no space) both slots are unchanged.
+        error (no space) both slots are unchanged. If the attached chain cannot be written, it gets an error as in
+        ``modify``, and the result may still be 0.
         """
 
     async def rename(self, parent: ClusterItem, chain: Chain, bref: Blockref | None, flags: int) -> None:
         """Attach a chain under a new parent, with the key and keybits of bref.
 
-        Assumes that it was deleted from its old parent. It may fail without reporting it.
+        Assumes that it was deleted from its old parent. It may fail without reporting it, or give the chain an error.
         """
 
     async def delete(self, parent: Chain | None, chain: Chain, flags: int) -> None:

@@ -26,6 +26,7 @@ from hammer2_spec.original.effects import (
     marks,
     reference,
     searches,
+    topology,
     verdicts,
     writing,
 )
@@ -190,6 +191,24 @@ def parent_contracts[Function: Callable[..., Any]](needs: Collection[str] = IDEA
     """Ensure the rules on the verdict of the parent of a write."""
     rules = writing.the_parent_of_a_write_is_resolved, writing.the_parent_of_a_write_keeps_its_focus
     return ensure_ideally(*rules, needs=needs)
+
+
+def withholding_contracts[Function: Callable[..., Any]]() -> Callable[[Function], Function]:
+    """Ensure that a write under a parent reaches no node if too few can take it."""
+    needs = (*IDEAL, "withheld_writes")
+    return _all_of(
+        snapshot(writing.is_hopeless, name="is_hopeless", needs=needs, costly=True),
+        ensure(writing.a_write_that_too_few_can_take_goes_to_no_node, needs=needs, costly=True),
+    )
+
+
+def insertion_contracts[Function: Callable[..., Any]]() -> Callable[[Function], Function]:
+    """Ensure the rules that create and rename share."""
+    return _all_of(
+        snapshot(topology.parents_to_modify, name="parents", needs=(*IDEAL, "modified_parents"), costly=True),
+        ensure(topology.the_parent_is_modified_before_an_insertion, needs=(*IDEAL, "modified_parents"), costly=True),
+        withholding_contracts(),
+    )
 
 
 def search_contracts[Function: Callable[..., Any]](*repairs: str) -> Callable[[Function], Function]:

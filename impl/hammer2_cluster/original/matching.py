@@ -147,10 +147,16 @@ class Match:
 
     # ---- the repairs: the answers are votes, and a minority is removed
 
-    def outvoted(self) -> Sequence[int] | None:
+    def withdraw_failed_votes(self) -> None:
+        """Let the nodes abstain that were marked after they had answered. They may have lost entries before that."""
+        for i in [i for i in self._found_there() if self._has_failed(i)]:
+            del self._found[i]
+            self.unread.append(i)
+
+    def outvoted(self, focus_slot: int | None) -> Sequence[int] | None:
         """Discard the answers that lost the vote and return their slots, or None if no answer won."""
         found = self._found_there()
-        winners = votes.winners(roster_of(self._on, self._cparent), set(found), by_slot(found), self.focus_slot)
+        winners = votes.winners(roster_of(self._on, self._cparent), set(found), by_slot(found), focus_slot)
         if not winners:
             return None
         if not self._on.semantics.counted_masters:  # with too low a pfs_nmasters, the last of several winners is taken

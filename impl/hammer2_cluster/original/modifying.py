@@ -13,6 +13,7 @@ from hammer2_cluster.original.contracts import (
     operation,
     parent_contracts,
     quorum_contracts,
+    withholding_contracts,
     write_contracts,
     write_mark_contracts,
 )
@@ -52,6 +53,7 @@ TABLE = slice(INODE_U, INODE_U + EMBEDDED_BYTES)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
 @parent_contracts(IDEAL_MARKS)
+@withholding_contracts()
 @ensure(effects.each_writable_member_has_the_new_size, needs=ONE_CALL, costly=True)
 @ensure(reference.success_leaves_the_focus_modified, needs=[*QUORUM, "rechecked_write"])
 @write_contracts("rechecked_write")

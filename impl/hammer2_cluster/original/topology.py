@@ -10,14 +10,17 @@ from hammer2_cluster.original.contracts import (
     MARKS,
     ONE_CALL,
     ensure_ideally,
+    insertion_contracts,
     operation,
     parent_contracts,
+    withholding_contracts,
     write_contracts,
     write_mark_contracts,
 )
 from hammer2_cluster.original.locking import resolve, unlock
 from hammer2_cluster.original.marks import Effect, Progress, note_damage
 from hammer2_cluster.original.membership import follow, recheck, refusal, takes_writes, writable
+from hammer2_cluster.original.modifying import modify
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.writes import (
@@ -28,6 +31,7 @@ from hammer2_cluster.original.writes import (
     end_write,
     insert_members,
     mark_nodes,
+    without_access,
     write_members,
 )
 from hammer2_spec.original import cluster_rules as rules
@@ -68,6 +72,7 @@ def _cluster_to_create(
 @ensure(effects.a_new_element_is_locked_and_belongs_to_the_pfs_of_the_parent, needs=ONE_CALL, costly=True)
 @ensure(effects.only_success_returns_a_new_cluster, needs=ONE_CALL, costly=True)
 @ensure(effects.a_supplied_cluster_is_returned, needs=ONE_CALL, costly=True)
+@insertion_contracts()
 @ensure_ideally(
     effects.every_writable_parent_is_tried,
     effects.a_failed_creation_is_undone,
@@ -100,6 +105,8 @@ async def create(
     When repaired, a failing node is removed from both clusters. If too few remain, the creation is undone and an Error
     is returned; a new cluster is then released and returned as None.
 
+    With modified_parents, it first modifies the parent, and so does rename.
+
     Implements hammer2_cluster_create.
 
     Args:
@@ -114,10 +121,13 @@ async def create(
         flags: Insert bits.
     """
     reported = on.semantics.reported_create
+    has_lost_the_parent = await _modify_the_parent(on, cparent, supplied)
     cluster = _cluster_to_create(on, pmp, cparent, supplied, type)
     cparent = deref(cparent)
     owner = cparent.pmp if on.semantics.parents_pfs else pmp
     write = await begin_creation(on, cparent, cluster, supplied)
+    if has_lost_the_parent:
+        write = without_access(write)
     focus_slot = cparent.slot_of(cparent.focus)
 
     async def create_member(i: int) -> int:
@@ -150,6 +160,7 @@ async def create(
 @snapshot(writing.writable_members, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
+@insertion_contracts()
 @ensure(effects.each_writable_member_is_under_the_parent_at_the_new_key, needs=ONE_CALL, costly=True)
 @ensure(effects.a_member_that_fails_leaves_the_parent_too, needs=IDEAL, costly=True)
 @parent_contracts()
@@ -174,6 +185,7 @@ async def rename(
     Raises:
         KernelAssert: L1058 if a slot changes.
     """
+    has_lost_the_parent = cluster is not None and await _modify_the_parent(on, cparent, cluster)
     if not on.semantics.kept_focus:
         deref(cluster).focus = None
         deref(cparent).focus = None
@@ -187,6 +199,8 @@ async def rename(
         return 0 if chain.parent is cparent.array[i].chain else Error.IO
 
     write = await begin_write_under(on, cparent, cluster)
+    if has_lost_the_parent:
+        write = without_access(write)
     try:
         await wait_for(insert_members(on, write, cparent, rename_member, checks_parent=on.semantics.believed_writes))
     finally:
@@ -198,6 +212,7 @@ async def rename(
 @snapshot(writing.writable_children, name="able", needs=IDEAL, costly=True)
 @write_mark_contracts(marks.exactly_the_nodes_that_lack_the_write_are_marked)
 @ensure_ideally(writing.every_writable_member_is_tried, writing.a_write_fails_exactly_if_too_few_members_take_it)
+@withholding_contracts()
 @ensure(effects.each_writable_member_is_deleted, needs=ONE_CALL, costly=True)
 @ensure(effects.only_writable_children_of_the_parent_are_deleted, needs=IDEAL, costly=True)
 @parent_contracts()
@@ -222,7 +237,8 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
         return Error.INCOMPLETE if reported else 0
     cluster = deref(cluster)
     write = await begin_write(on, cluster, cparent)
-    writable_parents = writable(on, cparent)
+    withholds = on.semantics.withheld_writes
+    writable_parents = writable(on, cluster, under=cparent) if withholds else writable(on, cparent)
 
     async def delete_member(i: int) -> bool:
         chain = deref(cluster.array[i].chain)
@@ -242,6 +258,20 @@ async def delete(on: Runner, cparent: Cluster | None, cluster: Cluster | None, f
     error = await end_write(on, write)
     await recheck(on, cparent)  # a member that could not remove its entry has an error now
     return error
+
+
+# ---- the repair modified_parents
+
+
+async def _modify_the_parent(on: Runner, cparent: Cluster | None, element: Cluster | None) -> bool:
+    """Modify the parent if any node could take an insertion. Return whether that has cost it its write access.
+
+    Otherwise only the nodes that need an indirect block would give the directory a new tid.
+    """
+    if not on.semantics.modified_parents or cparent is None:
+        return False
+    await on.known(*([cparent] if element is None else [element, cparent]))
+    return bool(writable(on, cparent, under=element)) and await modify(on, cparent, 0) != 0
 
 
 # ---- the repair reported_create

@@ -111,6 +111,12 @@ def usable(roster: Roster, believed: set[int], late: set[int], access: int) -> s
     return allowed if allowed & believed else set()
 
 
+def if_enough(roster: Roster, members: set[int]) -> set[int]:
+    """Return these members if a write to them can succeed, or else none. A refused write would still mark the rest."""
+    alone = {i for i in members if roster.types[i] in DECIDING_ALONE}
+    return members if alone or is_majority(roster, members) else set()
+
+
 def granted_to(members: set[int], granted: int) -> int:
     """Return the access of a write to these members. Without any it has none, even if late ones then form a quorum."""
     return granted if members else 0

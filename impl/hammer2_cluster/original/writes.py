@@ -70,6 +70,11 @@ async def begin_creation(on: Runner, cparent: Cluster, cluster: Cluster, supplie
     return _write_to(on, cluster, write_access(cparent, supplied), slots, left_out(on, supplied, slots))
 
 
+def without_access(write: Write) -> Write:
+    """Return a write that goes to no node, and fails."""
+    return write._replace(granted=0, slots=())
+
+
 async def begin_copy(on: Runner, cluster: Cluster, source: Chain) -> Write:
     """Begin a write from one chain to the other members. Masters take no edit of a soft focus that has disconnected."""
     granted = write_access(cluster)
@@ -147,6 +152,9 @@ async def insert_members(
             nonlocal error
             error = await step(slot)
             note_damage(on, cparent, slot, cparent.array[slot].chain)
+            if on.semantics.checked_elements and (element := write.cluster.array[slot].chain):
+                note_damage(on, cparent, slot, element)
+                error = error or element.error
             if on.semantics.marked_nodes and checks_parent:  # an entry in a block that has failed is lost
                 error = error or deref(cparent.array[slot].chain).error
             return not error

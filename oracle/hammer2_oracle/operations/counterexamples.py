@@ -23,6 +23,10 @@ _STEP_OF_THE_TITLE: Final = {
     "kept_unreadable": "find",
     "rejoined_scans": "scan",
     "no_soft_fallback": "create",
+    "replaced_focus": "find",
+    "modified_parents": "create",
+    "checked_elements": "attach",
+    "withheld_writes": "delete",
 }
 """A defect across calls shows in many sequences. Its finding uses the one that its title describes."""
 

@@ -1,4 +1,4 @@
-"""Defects of the original, measured against its own comments, and the repair for each. Two more correct our repairs.
+"""Defects of the original, measured against its own comments, and the repair for each. Others correct our repairs.
 
 The checkers compute the violated properties and the smallest counterexamples; ``hammer2-cluster findings`` shows them.
 """
@@ -660,5 +660,68 @@ FINDINGS: dict[str, Finding] = {
             "cluster up again. A load without a focus reads only the soft masters, if the cluster has any."
         ),
         corrects=("F21", "F22", "F25", "F26", "F27", "F30"),
+    ),
+    "F51": Finding(
+        repair="replaced_focus",
+        title="A member that fails during a search still decides it",
+        lines="505-514, 838-840, 932-934, 1229-1241",
+        claims=("C02", "C37"),
+        story=(
+            "The repairs of F13 and F38 let the focus decide alone if it is a soft member. If that member cannot read "
+            "the directory, the call is refused, although another soft master has answered. A port that takes only "
+            "the parent's error as a reason to abstain (F33) also counts a node that was marked during the search. "
+            "Such a node may have lost entries, so an accepted file is reported as absent, without an error."
+        ),
+        mended=(
+            "A node that is marked when the answers are counted abstains. If any node abstains, a search first "
+            "resolves the parent again. If the focus has no vote in parent(), the child is resolved again, and "
+            "prefers a soft master that has one."
+        ),
+        corrects=("F13", "F33", "F38"),
+    ),
+    "F52": Finding(
+        repair="modified_parents",
+        title="A refused insertion gives the directory different tids on unmarked nodes",
+        lines="1002-1010, 1043-1058",
+        claims=("C02", "C83"),
+        story=(
+            "An insertion may add an indirect block on one node and fail on another, which is full. The repair of F25 "
+            "takes the entry back, but the block stays, and F47 marks neither node. The next flush gives the "
+            "directory a new tid on the first node alone. With two masters, every lock then fails."
+        ),
+        mended=(
+            "If any node could take the insertion, create and rename first modify the parent, as a write with marks "
+            "of its own. A refused insertion therefore marks the slaves, and any node on which that has failed."
+        ),
+        corrects=("F25", "F27"),
+    ),
+    "F53": Finding(
+        repair="checked_elements",
+        title="An element that an insertion could not write stays readable",
+        lines="1006-1010, 1050-1058",
+        claims=("C82", "C83"),
+        story=(
+            "The chain layer may attach an element, fail to write its block, and report that only in the element's "
+            "error. The repairs of F25 and F27 look only at the result and at the parent. Unless the node is marked, "
+            "and under a super-root none is, the next lock reads the unfilled block."
+        ),
+        mended="The insertion has failed on that node, which is damaged. Under a super-root, the element is flagged.",
+        corrects=("F25", "F27"),
+    ),
+    "F54": Finding(
+        repair="withheld_writes",
+        title="A write that cannot succeed costs the quorum",
+        lines="638, 1043, 1085",
+        claims=("C02",),
+        story=(
+            "Of three masters, one cannot read a directory and another cannot read a file in it. Each cluster has a "
+            "quorum, so the repair of F20 sends a delete to the third master. It is refused, but stands there, and "
+            "F47 marks the other two. Two transient read errors thus stop all reads until a resync."
+        ),
+        mended=(
+            "If the members that are writable in both clusters are too few, none is written and no node is marked. "
+            "They leave the element's cluster, so the caller must look it up again."
+        ),
+        corrects=("F20", "F47"),
     ),
 }

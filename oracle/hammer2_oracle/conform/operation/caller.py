@@ -24,7 +24,7 @@ from hammer2_proofs.original.operations.answers import faults_among
 from hammer2_proofs.original.operations.chain_model import Misuse, Model
 from hammer2_proofs.original.operations.judge import parameters
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics, repairs_directories
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, TID_MAX, BrefType, ClusterFlag, Lookup, Modify, Resolve
 
 Operation = Callable[..., Any]
@@ -67,6 +67,7 @@ class Caller:
         self.semantics: Final = semantics
         self.answers: Final = Answers(random, has_marks=semantics.marked_nodes)
         self.model: Final = VariedModel(world, self.answers, random)
+        self.model.may_damage_elements = repairs_directories(semantics)
         self._keys = sorted({key for spec in world.specs for key in spec.keys}) or [0]
 
     # ---- calls

@@ -43,6 +43,7 @@ ON_DISK: Final = 0x11
 UNFILLED: Final = 0xDC
 """Every byte of a block that was allocated, and never filled."""
 
+UNWRITTEN_ELEMENT: Final = "write error on the element"
 AFTER_A_FAILED_WRITE: Final = {
     "load after a write error": ("read error", "the unfilled block", "the earlier data"),
     "parent after a write error": ("as on its disk", "as after a failed modify"),
@@ -62,8 +63,8 @@ QUESTIONS: Final[dict[str, tuple[str, ...]]] = {
     "key_next when found": ("end of the entry", "start of the next entry"),
     "key_next when nothing is found": ("unchanged", "behind the range"),
     "parent when nothing is found": ("unchanged", "a block below"),
-    "create": ("done", "done below a new indirect block", "no space"),
-    "rename": ("done", "done below a new indirect block", "not done"),
+    "create": ("done", "done below a new indirect block", "no space", UNWRITTEN_ELEMENT),
+    "rename": ("done", "done below a new indirect block", "not done", UNWRITTEN_ELEMENT),
     "delete": ("done", "not done", "write error on the parent"),
     "modify": ("done", "write error"),
     "data that is optional": ("read", "left out"),
@@ -174,6 +175,10 @@ class Model:
         self.answered: list[Answered] = []
         self.has_new_faults = True
         """If not, the chooser is asked only for the consequences of earlier faults."""
+        self.may_damage_elements = True
+        """Whether an insertion may answer UNWRITTEN_ELEMENT. The runs of 0.12.0 drew their answers without that."""
+        self.split: set[int] = set()
+        """The nodes on which an insertion has added an indirect block."""
         self.removed_by_others: set[Chain] = set()
         """The chains that other clients have deleted, or moved to another directory."""
         self.chains: list[Chain] = []
@@ -253,7 +258,7 @@ class Model:
                 raise Misuse(self.misuses[-1])
 
     def choose(self, question: str, most: int | None = None) -> str:
-        """Ask the chooser for one of the first ``most`` answers, and count it."""
+        """Ask the chooser for one of the answers ``[:most]``, and count it."""
         is_open = self.has_new_faults or question in AFTER_A_FAILED_WRITE
         answer = self.chooser.choose(question, QUESTIONS[question][: most if is_open else 1])
         self.answered.append((self.last_node, question, answer))
@@ -575,7 +580,12 @@ class Model:
     def _attach(self, parent: ClusterItem, chain: Chain, answer: str, flags: int) -> None:
         above = parent.chain
         assert above is not None  # noqa: S101 - was required by the caller
+        if answer == UNWRITTEN_ELEMENT:
+            chain.flags = chain.flags & ~ChainFlag.INITIAL | ChainFlag.MODIFIED
+            chain.error, chain.data = Error.IO, None
+            self.unwritten.add(chain)
         if answer == "done below a new indirect block":
+            self.split.add(self.node_of(above).number)
             self._move(parent, self._indirect(self.node_of(above), above, chain.bref.key, chain.bref.keybits))
         chain.parent = parent.chain
         chain.flags &= ~ChainFlag.DELETED
@@ -605,7 +615,7 @@ class Model:
     ) -> int:
         self.notes.append(("create", flags))
         node = self._insertable(parent, key, keybits)
-        answer = self.choose("create")
+        answer = self.choose("create", None if self.may_damage_elements else -1)
         if answer == "no space":
             return NO_SPACE
         if item.chain is None:
@@ -630,7 +640,7 @@ class Model:
         self.require(chain.parent is None, "a chain is attached only when it is detached", chain)
         bref = chain.bref if bref is None else bref
         self._insertable(parent, bref.key, bref.keybits)
-        answer = self.choose("rename")
+        answer = self.choose("rename", None if self.may_damage_elements else -1)
         if answer != "not done":
             chain.bref = replace(chain.bref, key=bref.key, keybits=bref.keybits)
             self._attach(parent, chain, answer, flags)

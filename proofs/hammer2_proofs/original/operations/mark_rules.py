@@ -14,17 +14,26 @@ ALIKE: Final = "All unmarked nodes have taken the same writes"
 UNDAMAGED: Final = "A node whose write has failed is marked"
 ONLY_WRITES: Final = "Only a call that changes a node marks any, and no call removes a mark"
 SOUND_STAYS: Final = "A write marks no sound master that took part in it"
+ONE_TID: Final = "If an insertion has added a block on one unmarked node, the directory has changed on all"
+NOT_IN_VAIN: Final = "A delete that reaches too few masters to succeed marks no node"
 
 _GROUPS: Final = ((PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE))
 _OF_DATA: Final = ("modify", "modify_ip", "modsync", "resize")
 _OF_ENTRIES: Final = ("create", "rename", "delete")
 
 
+def _has_a_modified_table(node: Node) -> bool:
+    tables = [node.root, *(chain for chain in node.chains if chain.bref.type == BrefType.INDIRECT)]
+    return any(chain.flags & ChainFlag.MODIFIED for chain in tables)
+
+
 class MarkRules:
     """Follows the marks and the nodes of one run."""
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: Model, in_directories: bool) -> None:
+        """in_directories: whether ONE_TID and NOT_IN_VAIN apply."""
         self._model: Final = model
+        self._in_directories: Final = in_directories
         self._old_chains: Final = {chain for node in model.nodes for chain in node.chains}
         self._first: Final = {chain: self._state(chain) for chain in self._old_chains}
         self._marks_before = self._marks()
@@ -70,11 +79,22 @@ class MarkRules:
         for roles in _GROUPS:
             nodes = [node for node in model.nodes if model.types[node.number] in roles and node.number not in marks]
             writes = [self._writes_on(node) for node in nodes]
+            is_split = self._in_directories and any(node.number in model.split for node in nodes)
             for node, own in zip(nodes, writes, strict=True):
+                if is_split and not (own or node.number in model.split or _has_a_modified_table(node)):
+                    yield ONE_TID, f"node {node.number}"
                 if node.number in damaged:
                     yield UNDAMAGED, f"node {node.number}"
                 if own != writes[0]:
                     yield ALIKE, f"nodes {nodes[0].number} and {node.number} differ"
+
+    def _is_in_vain(self, answers: Sequence[Answered]) -> bool:
+        """A member under another parent counts as failing during the call, which nothing could foresee."""
+        model = self._model
+        asked = {node for node, _, _ in answers}
+        is_foreseeable = all(note[0] != "parent mismatch" for note in model.notes)
+        are_masters = all(model.types[node] == PfsType.MASTER for node in asked)
+        return is_foreseeable and are_masters and 2 * len(asked) <= model.nmasters
 
     def before_a_call(self, operation: str) -> None:
         """Note the state for ``of_a_call``."""
@@ -85,12 +105,14 @@ class MarkRules:
     def of_a_call(self, operation: str, answers: Sequence[Answered]) -> Iterator[tuple[str, str]]:
         """Yield the rules that a call of the sequential runner has broken. answers: those of the chain layer."""
         added = self._marks() - self._marks_before
-        has_changed_a_node = operation in _OF_DATA
+        has_changed_a_node = any(question == "modify" for _, question, _ in answers) or operation in _OF_DATA
         if added and operation in _OF_ENTRIES:
             has_failed = any(answer.startswith("write error") for _, _, answer in answers)
-            has_changed_a_node = has_failed or self._entries() != self._entries_before
+            has_changed_a_node |= has_failed or self._entries() != self._entries_before
         if self._marks_before - self._marks() or (added and not has_changed_a_node):
             yield ONLY_WRITES, f"{sorted(self._marks_before)} became {sorted(self._marks())}"
+        if self._in_directories and operation == "delete" and added and self._is_in_vain(answers):
+            yield NOT_IN_VAIN, f"it has marked {sorted(added)}"
         faulty = {node for node, question, answer in answers if answer != QUESTIONS[question][0]}
         for node in added.intersection(node for node, _, _ in answers) - faulty:
             yield SOUND_STAYS, f"node {node}"

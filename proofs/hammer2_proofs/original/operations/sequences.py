@@ -19,10 +19,11 @@ from hammer2_proofs.original.operations.chain_model import EDITED, QUESTIONS, Ch
 from hammer2_proofs.original.operations.client import KEYBITS, Client
 from hammer2_proofs.original.operations.programs import AnyClient, Program
 from hammer2_proofs.original.operations.search import Case, World
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics, repairs_directories
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, PfsType
 
 SCAN_IS_SERVED: Final = "A scan goes on while each of its searches can read the blocks of a majority"
+SOFT_IS_SERVED: Final = "A search succeeds while a soft master has had no fault"
 FIRST, SECOND, FREE = 2, 4, 6
 
 _node = partial(NodeSpec, keys=(FIRST, SECOND), keybits=KEYBITS, element=BrefType.DATA)
@@ -172,7 +173,15 @@ class _Steps:
             found, _ = self._client.lookup(directory, key, KEY_MAX)
             if found is not None:
                 self._client.unlock(found)
+            if directory.error and repairs_directories(self._client.on.semantics):
+                self._check_refused_search()
             _require(not directory.error)
+
+    def _check_refused_search(self) -> None:
+        model = self._client.model
+        soft = {node for node, role in enumerate(model.types) if role == PfsType.SOFT_MASTER}
+        faulty = {node for node, question, answer in model.answered if answer != QUESTIONS[question][0]}
+        self._client.demand(not soft or soft <= faulty | deref(model.pfs).behind, SOFT_IS_SERVED)
 
     def scan(self) -> None:
         client, directory = self._client, self._open()

@@ -79,8 +79,10 @@ FRAMES: Final = {
     "modify_ip": Frame(_MEMBERS, calls=["modify", "setflush", *_OF_INODES], others=["marks", "inodes"]),
     "modsync": Frame(_MEMBERS, of_chains=["data", "error"], calls=["setflush"], others=["marks"]),
     "resize": Frame(_MEMBERS, _MEMBERS, calls=["resize", "modify", "setflush"], others=["marks"]),
-    "create": Frame([*_MEMBERS, "nchains"], _MEMBERS, calls=["create", "delete", "setflush"], others=["marks"]),
-    "rename": Frame(_MEMBERS, _MEMBERS, calls=["rename", "setflush"], others=["marks"]),
+    "create": Frame(
+        [*_MEMBERS, "nchains"], _MEMBERS, calls=["modify", "create", "delete", "setflush"], others=["marks"]
+    ),
+    "rename": Frame(_MEMBERS, _MEMBERS, calls=["modify", "rename", "setflush"], others=["marks"]),
     "delete": Frame(_MEMBERS, _MEMBERS, calls=["delete", "setflush"], others=["marks"]),
     "snapshot": Frame(
         _MEMBERS,
@@ -272,13 +274,25 @@ def _written_chains(call: Observed) -> list[ChainView]:
     return [chain for slot, chain in _members_before(call, call.cluster).items() if slot in _writable_in_all(call)]
 
 
+def _parents_to_modify(call: Observed) -> list[ChainView]:
+    if call.cparent is None or not call.on.semantics.modified_parents:
+        return []
+    return [_members_before(call, call.cparent)[slot] for slot in call.writable[call.cparent]]
+
+
 def only_writable_members_are_written(call: Observed) -> Holds:
-    """The slot must be writable in all arguments at the call. This also holds for the calls that undo a write."""
+    """The slot must be writable in all arguments at the call. This also holds for the calls that undo a write.
+
+    An insertion modifies only its parent, in the slots that are writable there (F52).
+    """
     writable = _writable_in_all(call)
     places = [call.cparent.array[slot] for slot in writable] if call.cparent else []
     permitted = [*_written_chains(call), *places]
+    is_an_insertion = "create" in call.frame.calls or "rename" in call.frame.calls
     for logged in call.old.entry.calls(*_WRITES):
-        if logged.target not in permitted:
+        if logged.target not in (
+            _parents_to_modify(call) if is_an_insertion and logged.name == "modify" else permitted
+        ):
             target = chain_text(logged.target.chain if logged.name == "create" else logged.target)
             allowed = f"left out, because the call may write only its own element in the slots {set_text(writable)}"
             return Breach(Stage.CALLS, f"`{logged.name}` on {target}", "called", allowed)

@@ -215,7 +215,10 @@ def a_search_without_an_agreed_answer_refuses_the_parent(
 def a_search_fails_only_if_no_answer_can_win(
     on: RunnerView, cparent: ClusterView, key_beg: int, key_end: int, OLD: Old, cluster: ClusterView | None = None
 ) -> Holds:
-    """A readable member that was not asked might have given any answer. An agreed "nothing" is no failure."""
+    """A readable member that was not asked might have given any answer. An agreed "nothing" is no failure.
+
+    If the focus abstains, the answers count under the focus of a new vote (F51).
+    """
     if not cparent.error:
         return True
     searches = searches_of(cparent, OLD)
@@ -224,6 +227,14 @@ def a_search_fails_only_if_no_answer_can_win(
         return True  # the first vote has refused it, before an ascent could clear any error
     _, required, foci = electorate_of(on, cparent, cluster, key_beg, key_end, OLD)
     votes, unasked = votes_of(searches), required - searches.keys()
+    if on.semantics.replaced_focus:
+        now = members_of(cparent), failed_slots(cparent)
+        abstaining = searches.keys() - votes.keys()
+        foci = [
+            deciding
+            for focus in foci
+            for deciding in (quorum_rules.foci_among(on, cparent, *now, focus) if focus in abstaining else [focus])
+        ]
     possible = [votes | dict.fromkeys(unasked, answer) for answer in (None, *votes.values())]
     if not foci or not all(any(winning_slots(on, cparent, focus, each) for each in possible) for focus in foci):
         return True

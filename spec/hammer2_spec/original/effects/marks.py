@@ -1,6 +1,6 @@
 """The nodes that a write marks (finding F47). Too few marks lose data, and too many lose the quorum."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, set_text
@@ -16,7 +16,7 @@ from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.effects.modifying import has_the_edit
 from hammer2_spec.original.effects.topology import Created, creations
 from hammer2_spec.original.effects.verdicts import has_true_synced_flags
-from hammer2_spec.original.effects.writing import taking_slots
+from hammer2_spec.original.effects.writing import modified_parents, taking_slots
 from hammer2_spec.original.quorum_rules import type_in
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, PfsType
 
@@ -65,27 +65,40 @@ def the_synced_flags_of_the_parent_count_the_marks(on: RunnerView, result: Clust
 # ---- the marks of a write
 
 
-def _are_exact(cluster: ClusterView, took: set[int], damaged: set[int], old: Old) -> Holds:
+def _after_a_write(types: Sequence[int], before: frozenset[int], took: set[int], damaged: set[int]) -> frozenset[int]:
+    expected = set(before)
+    for roles in GROUPS:
+        nodes = {slot for slot, role in enumerate(types) if role in roles} - before
+        expected |= nodes - took if nodes & took else nodes & damaged
+    return frozenset(expected)
+
+
+def _are_exact(
+    cluster: ClusterView, took: set[int], damaged: set[int], old: Old, cparent: ClusterView | None = None
+) -> Holds:
+    """cparent: the parent, which an insertion modifies in a write of its own."""
     if cluster.pmp is None:
         return True
-    expected = set(old.marks.slots)
-    for roles in GROUPS:
-        nodes = {slot for slot, role in enumerate(cluster.pmp.pfs_types) if role in roles} - old.marks.slots
-        expected |= nodes - took if nodes & took else nodes & damaged
+    modified = modified_parents(cparent, old)
+    failed = {slot for slot, call in modified.items() if call.has_failed}
+    before = _after_a_write(cluster.pmp.pfs_types, old.marks.slots, modified.keys() - failed, failed)
+    expected = _after_a_write(cluster.pmp.pfs_types, before, took, damaged)
     if set(cluster.pmp.behind) == expected:
         return True
-    if standing := took - old.marks.slots:
+    if standing := took - before:
         why = f"the unmarked nodes {set_text(standing)} took the write, so every other node of their group is marked"
     else:
         why = "the write stands on no unmarked node, so only a damaged node is marked"
-    facts = f"{set_text(old.marks.slots)} were marked before, and {set_text(damaged)} are damaged"
+    when = "once the parent was modified" if modified else "before"
+    facts = f"{set_text(before)} were marked {when}, and {set_text(damaged)} are damaged"
     allowed = f"{set_text(expected)}: {why}; {facts}"
     return Breach(Stage.MARKS, "the set of marked nodes", set_text(cluster.pmp.behind), allowed)
 
 
 def failed_chains(old: Old) -> list[ChainView]:
     """Return the chains that a call of the chain layer has failed to write."""
-    return [call.target for call in old.entry.calls("modify", "resize", "damaged parent") if call.has_failed]
+    calls = old.entry.calls("modify", "resize", "damaged parent", "damaged element")
+    return [call.target for call in calls if call.has_failed]
 
 
 def _damaged_slots(cluster: ClusterView, old: Old) -> set[int]:
@@ -93,14 +106,16 @@ def _damaged_slots(cluster: ClusterView, old: Old) -> set[int]:
     return {slot for slot, chain in old.entry.before[cluster].members.items() if chain.hmp in nodes}
 
 
-def exactly_the_nodes_that_lack_the_write_are_marked(cluster: ClusterView, OLD: Old) -> Holds:
+def exactly_the_nodes_that_lack_the_write_are_marked(
+    cluster: ClusterView, OLD: Old, cparent: ClusterView | None = None
+) -> Holds:
     """The rule of the marks holds for a write that fails too.
 
     A node is damaged if its call has given the member or its parent an error. A rename or a deletion that was merely
     not done has damaged nothing.
     """
     damaged = _damaged_slots(cluster, OLD)
-    return _are_exact(cluster, taking_slots(cluster, OLD) - damaged, damaged, OLD)
+    return _are_exact(cluster, taking_slots(cluster, OLD) - damaged, damaged, OLD, cparent)
 
 
 def _damaged_by_modsync(cluster: ClusterView, old: Old) -> dict[int, ChainView]:
@@ -124,16 +139,16 @@ def exactly_the_nodes_that_lack_the_edit_are_marked(cluster: ClusterView, OLD: O
 def exactly_the_nodes_that_differ_after_a_creation_are_marked(cparent: ClusterView, result: Created, OLD: Old) -> Holds:
     """In the rule of the marks, a creation that fails stands on no node. A node that was only full is not damaged.
 
-    A node is damaged if its parent has got an error, or if the creation could not be undone there.
+    A node is damaged if its parent or its element (F53) has got an error, or if the creation could not be undone there.
     """
     error, _ = result
     deletions = OLD.entry.last_calls("delete")
     created = {slot: call.result for slot, call in creations(cparent, OLD).items() if not call.has_failed}
     damaged = _damaged_slots(cparent, OLD)
     if not error:
-        return _are_exact(cparent, created.keys() - damaged, damaged, OLD)
+        return _are_exact(cparent, created.keys() - damaged, damaged, OLD, cparent)
     damaged |= {slot for slot, chain in created.items() if chain not in deletions or deletions[chain].has_failed}
-    return _are_exact(cparent, set(), damaged, OLD)
+    return _are_exact(cparent, set(), damaged, OLD, cparent)
 
 
 def a_failed_write_to_a_super_root_flags_its_element(OLD: Old) -> Holds:

@@ -18,8 +18,11 @@ from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_th
 from hammer2_spec.original.effects.writing import (
     granted_access,
     have_taken,
+    is_hopeless,
     lacks_the_write,
+    modified_parents,
     only_accepted_members_are_written,
+    still_able,
     taking_slots,
     writable_members,
 )
@@ -58,6 +61,30 @@ def _are_attached(members: Mapping[int, ChainView], cparent: ClusterView, keys: 
     return True
 
 
+def parents_to_modify(
+    on: RunnerView, cparent: ClusterView, cluster: ClusterView | None = None, supplied: ClusterView | None = None
+) -> list[int]:
+    """Return the slots in which an insertion must first modify its parent."""
+    return [] if is_hopeless(on, cparent, cluster, supplied) else list(writable_members(on, cparent))
+
+
+def the_parent_is_modified_before_an_insertion(cparent: ClusterView, OLD: Old) -> Holds:
+    """Each writable member of the parent gets `chain_modify`, before any node gets the element (F52).
+
+    So all unmarked nodes give the directory a new tid, even if the insertion is refused. This is a write with marks of
+    its own. A slot in which it fails is no longer writable.
+    """
+    calls = OLD.entry.calls("modify", "create", "rename")
+    first = next((number for number, call in enumerate(calls) if call.name != "modify"), None)
+    if first is None:
+        return True
+    modified = [slot for slot, call in modified_parents(cparent, OLD).items() if call in calls[:first]]
+    if set(modified) >= set(OLD.parents):
+        return True
+    subject = f"the set of slots whose parent got chain_modify before the first chain_{calls[first].name}"
+    return Breach(Stage.CALLS, subject, set_text(modified), f"{set_text(OLD.parents)}, the writable ones")
+
+
 # ---- create
 
 
@@ -72,13 +99,14 @@ def only_accepted_members_get_the_element(result: Created, OLD: Old) -> Holds:
     return cluster is None or only_accepted_members_are_written(cluster, OLD)
 
 
-def every_writable_parent_is_tried(cparent: ClusterView, result: Created, OLD: Old) -> Holds:
+def every_writable_parent_is_tried(on: RunnerView, cparent: ClusterView, result: Created, OLD: Old) -> Holds:
     """With a supplied cluster, the slot must be writable there too. A creation that fails may stop early."""
     error, _ = result
     tried = creations(cparent, OLD).keys()
-    if error or tried >= set(OLD.able):
+    able = still_able(on, cparent, OLD)
+    if error or tried >= able:
         return True
-    allowed = f"{set_text(OLD.able)}, the writable ones"
+    allowed = f"{set_text(able)}, the writable ones"
     return Breach(Stage.CALLS, "the set of slots that got chain_create", set_text(tried), allowed)
 
 
@@ -116,7 +144,7 @@ def a_creation_fails_only_if_too_few_members_take_it(
     if not error or any(not cluster.flags & granted_access(OLD) for cluster in OLD.entry.before):
         return True
     calls = creations(cparent, OLD)
-    sound = [slot for slot in OLD.able if slot not in calls or not calls[slot].has_failed]
+    sound = [slot for slot in still_able(on, cparent, OLD) if slot not in calls or not calls[slot].has_failed]
     if not quorum_rules.are_enough(on, cparent, sound):
         return True
     return Breach(Stage.DECISION, "result.error", error_text(error), f"0, because the slots {set_text(sound)} suffice")
@@ -149,11 +177,11 @@ def a_failed_creation_is_undone(supplied: ClusterView | None, result: Created, O
     return True
 
 
-def a_parent_that_has_not_failed_stays(cparent: ClusterView, result: Created, OLD: Old) -> Holds:
+def a_parent_that_has_not_failed_stays(on: RunnerView, cparent: ClusterView, result: Created, OLD: Old) -> Holds:
     """So does its chain in a returned cluster, even after an undo."""
     _, cluster = result
     calls = creations(cparent, OLD)
-    for slot in OLD.able:
+    for slot in sorted(still_able(on, cparent, OLD)):
         call = calls.get(slot)
         if call and call.has_failed:
             continue
@@ -235,7 +263,7 @@ def each_writable_member_is_under_the_parent_at_the_new_key(
 ) -> Holds:
     """On success, each was moved with the caller's flags. It has its old key only if no other was given.
 
-    `chain_rename` returns nothing. It has failed if the chain is not under the parent's slot, or that has an error.
+    `chain_rename` returns nothing. It has failed if the chain is not under the parent's slot, or either has an error.
     """
     if result != 0:
         return True

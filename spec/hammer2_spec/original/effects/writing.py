@@ -9,7 +9,7 @@ from typing import Final
 
 from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, error_text, flags_text, set_text
 from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, members_of
-from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.original.effects.entry import Call, Old
 from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
 from hammer2_spec.original.quorum_rules import are_enough, slots_with, writable_slots
 from hammer2_spec.vocabulary import CLUSTER_WROK, ChainFlag, Error
@@ -28,6 +28,38 @@ def writable_children(on: RunnerView, cluster: ClusterView, cparent: ClusterView
     """Return the writable members that are attached to the parent's chain on their node."""
     members = writable_members(on, cluster, cparent)
     return {slot: chain for slot, chain in members.items() if chain.parent is cparent.array[slot].chain}
+
+
+def is_hopeless(
+    on: RunnerView, cparent: ClusterView, cluster: ClusterView | None = None, supplied: ClusterView | None = None
+) -> bool:
+    """Return whether too few members are writable, in the parent and in any element, for a write to succeed."""
+    return not are_enough(on, cparent, writable_members(on, cparent, cluster or supplied))
+
+
+def a_write_that_too_few_can_take_goes_to_no_node(OLD: Old) -> Holds:
+    """The slots that are writable in both clusters must include a majority, or a member that decides alone (F54).
+
+    Otherwise the write would be refused, and yet mark the other nodes.
+    """
+    for call in OLD.entry.calls("create", *_WRITES) if OLD.is_hopeless else ():
+        return Breach(Stage.CALLS, f"chain_{call.name}", "called", "left out, because too few members can take it")
+    return True
+
+
+def modified_parents(cparent: ClusterView | None, old: Old) -> dict[int, Call]:
+    """Return the calls with which an insertion has first modified its parent, by slot (F52)."""
+    calls = old.entry.last_calls("modify")
+    members = {} if cparent is None else old.entry.before[cparent].members
+    return {slot: calls[chain] for slot, chain in members.items() if chain in calls}
+
+
+def still_able(on: RunnerView, cparent: ClusterView | None, old: Old) -> set[int]:
+    """Return the slots of ``OLD.able`` in which the parent has stayed writable, unless the write is then hopeless."""
+    failed = {slot for slot, call in modified_parents(cparent, old).items() if call.has_failed}
+    able = set(old.able) - failed
+    may_stop = failed or on.semantics.withheld_writes
+    return set() if cparent is not None and may_stop and not are_enough(on, cparent, able) else able
 
 
 def lacks_the_write(slot: int) -> Breach:
@@ -66,10 +98,10 @@ def taking_slots(cluster: ClusterView, old: Old) -> set[int]:
     return {slot for slot, chain in members.items() if chain in calls and not calls[chain].has_failed}
 
 
-def _sound_slots(old: Old) -> set[int]:
+def _sound_slots(on: RunnerView, cparent: ClusterView | None, old: Old) -> set[int]:
     """Return the members that could take the write, which ``OLD.able`` has, unless their call has failed."""
     failed = [call.target for call in old.entry.calls(*_WRITES) if call.has_failed]
-    return {slot for slot, chain in old.able.items() if chain not in failed}
+    return {slot for slot in still_able(on, cparent, old) if old.able[slot] not in failed}
 
 
 def error_of_a_refusal(cluster: ClusterView) -> int:
@@ -77,12 +109,14 @@ def error_of_a_refusal(cluster: ClusterView) -> int:
     return cluster.error or Error.INCOMPLETE
 
 
-def every_writable_member_is_tried(on: RunnerView, cluster: ClusterView, OLD: Old) -> Holds:
+def every_writable_member_is_tried(
+    on: RunnerView, cluster: ClusterView, OLD: Old, cparent: ClusterView | None = None
+) -> Holds:
     """A write may stop early only if too few members are left for it to succeed.
 
     With a parent, the slot must be writable there too. For `resize` and `delete`, it must hold the member's parent.
     """
-    sound = _sound_slots(OLD)
+    sound = _sound_slots(on, cparent, OLD)
     untried = sound - taking_slots(cluster, OLD)
     if not untried or not are_enough(on, cluster, sound):
         return True
@@ -90,9 +124,14 @@ def every_writable_member_is_tried(on: RunnerView, cluster: ClusterView, OLD: Ol
     return Breach(Stage.CALLS, "the set of slots that got the call", set_text(OLD.able.keys() - untried), allowed)
 
 
-def a_writable_member_leaves_only_if_it_fails(cluster: ClusterView, OLD: Old) -> Holds:
-    """A member that can take the write, and whose call has not failed, stays without an error, even after a failure."""
-    for slot in sorted(_sound_slots(OLD)):
+def a_writable_member_leaves_only_if_it_fails(
+    on: RunnerView, cluster: ClusterView, OLD: Old, cparent: ClusterView | None = None
+) -> Holds:
+    """A member that can take the write, and whose call has not failed, stays without an error, even after a failure.
+
+    If too few members can take a write under a parent, all may leave (F54).
+    """
+    for slot in sorted(_sound_slots(on, cparent, OLD)):
         chain: ChainView = OLD.able[slot]
         found = cluster.array[slot].chain
         if found != chain:
@@ -117,14 +156,14 @@ def a_write_fails_exactly_if_it_loses_its_access(cluster: ClusterView, result: i
 
 
 def a_write_fails_exactly_if_too_few_members_take_it(
-    on: RunnerView, cluster: ClusterView, result: int, OLD: Old
+    on: RunnerView, cluster: ClusterView, result: int, OLD: Old, cparent: ClusterView | None = None
 ) -> Holds:
     """It succeeds exactly if the cluster still has the WRHARD or WRSOFT that all arguments had at the call.
 
     A write that too few members can take may also fail and leave the access, if it has changed no writable member.
     """
-    is_hopeless = result != 0 and not are_enough(on, cluster, _sound_slots(OLD))
-    if is_hopeless and taking_slots(cluster, OLD).isdisjoint(writable_slots(on, cluster)):
+    must_fail = result != 0 and not are_enough(on, cluster, _sound_slots(on, cparent, OLD))
+    if must_fail and taking_slots(cluster, OLD).isdisjoint(writable_slots(on, cluster)):
         return True
     return a_write_fails_exactly_if_it_loses_its_access(cluster, result, OLD)
 
