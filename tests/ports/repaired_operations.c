@@ -538,6 +538,17 @@ static void note_write(hammer2_cluster_t *cluster, slots_t took, slots_t touched
     mark_group(cluster, HAMMER2_PFSTYPE_SOFT_MASTER, HAMMER2_PFSTYPE_SOFT_SLAVE, took, touched);
 }
 
+/* F54: a write that too few members can take goes to none. It would be refused, and yet mark the other nodes. */
+static slots_t writable_under(const hammer2_cluster_t *cparent, const hammer2_cluster_t *cluster) {
+    slots_t slots = writable(cluster) & writable(cparent);
+
+    FOR_EACH_SLOT(slot, slots) {
+        if (decides_alone(cluster, slot))
+            return slots;
+    }
+    return is_quorum(cluster, slots) ? slots : 0;
+}
+
 /* The skipped members had no writable parent. conform expects them to leave first. */
 static void remove_failed(hammer2_cluster_t *cluster, slots_t skipped, slots_t failed) {
     bool had_soft_master = soft_masters(cluster) != 0;
@@ -587,7 +598,7 @@ hammer2_inode_data_t *hammer2_cluster_modify_ip(hammer2_trans_t *trans, hammer2_
 int hammer2_cluster_resize(hammer2_trans_t *trans, hammer2_inode_t *ip, hammer2_cluster_t *cparent,
                            hammer2_cluster_t *cluster, int nradix, int flags) {
     uint32_t granted = cluster->flags & cparent->flags & HAMMER2_CLUSTER_WROK;
-    slots_t slots = writable(cluster) & writable(cparent);
+    slots_t slots = writable_under(cparent, cluster);
     slots_t skipped = writable(cluster) & ~slots;
     slots_t touched = 0;
 
@@ -738,6 +749,10 @@ static hammer2_chain_t *lock_parent_and_child(hammer2_chain_t *above, hammer2_ch
 /* F38: remove the nodes that have the child in another directory. Return whether any directory has won. */
 static bool vote_on_the_directory(hammer2_cluster_t *cparent, hammer2_cluster_t *cluster) {
     slots_t voters = sound_members(cparent);
+
+    if (!contains(voters, focus_slot(cluster))) /* F51: another soft master can decide */
+        resolve_preferring(cluster, first_slot(voters & trusted(cluster) & soft_masters(cluster)));
+
     slots_t agreeing = winners(focus_slot(cluster), cparent, voters, is_same_directory);
 
     if (!agreeing)
@@ -812,8 +827,12 @@ static hammer2_key_t least_key(const hammer2_key_t *keys, slots_t slots) {
 static hammer2_cluster_t *vote_on_the_element(hammer2_cluster_t *cparent, hammer2_cluster_t *cluster, slots_t asked,
                                               const hammer2_key_t *next_keys, hammer2_key_t *key_next) {
     int focus = focus_slot(cparent);
-    slots_t unreadable = with_chain_error(cparent, asked); /* F33: these nodes abstain */
-    slots_t agreeing = winners(focus, cluster, asked & ~unreadable, is_same_element);
+    slots_t unreadable = asked & ~sound_members(cparent); /* F33, F51: these nodes abstain */
+
+    if (unreadable)
+        vote_again(cparent); /* F51: another soft master can decide */
+
+    slots_t agreeing = winners(focus_slot(cparent), cluster, asked & ~unreadable, is_same_element);
 
     if (agreeing && agreeing != asked) {
         slots_t outvoted = asked & ~unreadable & ~agreeing;
@@ -906,6 +925,20 @@ hammer2_cluster_t *hammer2_cluster_next(hammer2_cluster_t *cparent, hammer2_clus
 
 /* ---- Attaching and detaching. A node must be writable in both clusters. */
 
+/* F52: give the directory a new tid on all unmarked nodes, and not only on those that need an indirect block. */
+static void begin_insertion(hammer2_trans_t *trans, hammer2_cluster_t *cparent, const hammer2_cluster_t *cluster) {
+    if (cluster ? writable_under(cparent, cluster) : writable(cparent))
+        hammer2_cluster_modify(trans, cparent, 0);
+}
+
+/* F53: an insertion may also have failed to write the element. */
+static slots_t damaged_by_insertion(hammer2_cluster_t *cparent, hammer2_cluster_t *cluster, slots_t slots) {
+    FOR_EACH_SLOT(slot, slots & members(cluster)) {
+        note_damage(cparent, slot, member(cluster, slot));
+    }
+    return with_chain_error(cparent, slots) | with_chain_error(cluster, slots & members(cluster));
+}
+
 /* A failed node's directory lacks the element, so that node leaves the parent too. */
 static int end_insertion(hammer2_cluster_t *cparent, hammer2_cluster_t *cluster, slots_t skipped, slots_t failed,
                          uint32_t granted) {
@@ -937,6 +970,9 @@ int hammer2_cluster_create(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
     hammer2_cluster_t *cluster = *element;
     bool is_new = cluster == NULL;
     uint32_t granted = cparent->flags & HAMMER2_CLUSTER_WROK;
+
+    begin_insertion(trans, cparent, cluster);
+
     slots_t slots = writable(cparent), skipped = 0, failed = 0;
 
     if (is_new) {
@@ -945,7 +981,7 @@ int hammer2_cluster_create(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
         cluster->ddflag = type == HAMMER2_BREF_TYPE_INODE;
     } else {
         granted &= cluster->flags;
-        slots &= writable(cluster);
+        slots = writable_under(cparent, cluster);
         skipped = writable(cluster) & ~slots;
         if (cluster->nchains < cparent->nchains)
             cluster->nchains = cparent->nchains;
@@ -961,7 +997,7 @@ int hammer2_cluster_create(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
     }
     cluster->focus = member(cluster, focus_slot(cparent));
 
-    slots_t damaged = with_chain_error(cparent, slots);
+    slots_t damaged = damaged_by_insertion(cparent, cluster, slots);
     slots_t took = slots & ~failed & ~damaged;
     int error = end_insertion(cparent, cluster, skipped, failed | damaged, granted);
 
@@ -987,7 +1023,10 @@ int hammer2_cluster_create(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
 int hammer2_cluster_rename(hammer2_trans_t *trans, hammer2_blockref_t *new_key, hammer2_cluster_t *cparent,
                            hammer2_cluster_t *cluster, int flags) {
     uint32_t granted = cluster->flags & cparent->flags & HAMMER2_CLUSTER_WROK;
-    slots_t slots = writable(cluster) & writable(cparent);
+
+    begin_insertion(trans, cparent, cluster);
+
+    slots_t slots = writable_under(cparent, cluster);
     slots_t skipped = writable(cluster) & ~slots;
     slots_t failed = 0;
 
@@ -1006,7 +1045,7 @@ int hammer2_cluster_rename(hammer2_trans_t *trans, hammer2_blockref_t *new_key, 
         follow_slot(cparent, slot, directory);
     }
 
-    slots_t damaged = with_chain_error(cparent, slots);
+    slots_t damaged = damaged_by_insertion(cparent, cluster, slots);
     slots_t took = slots & ~failed & ~damaged;
 
     note_write(cluster, took, took | damaged);
@@ -1020,7 +1059,7 @@ int hammer2_cluster_delete(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
     }
 
     uint32_t granted = cluster->flags & cparent->flags & HAMMER2_CLUSTER_WROK;
-    slots_t slots = writable(cluster), parents = writable(cparent);
+    slots_t slots = writable(cluster), parents = writable_under(cparent, cluster);
     slots_t took = 0, damaged = 0;
 
     FOR_EACH_SLOT(slot, slots) {
@@ -1099,7 +1138,7 @@ int hammer2_cluster_snapshot(hammer2_trans_t *trans, hammer2_cluster_t *cluster,
 
     uint32_t granted = cluster->flags & HAMMER2_CLUSTER_WROK;
     hammer2_cluster_t *super_roots = hammer2_cluster_parent(cluster); /* F41: they are locked before the source */
-    slots_t slots = writable(cluster) & writable(super_roots);
+    slots_t slots = writable_under(super_roots, cluster);
     slots_t skipped = writable(cluster) & ~slots;
     slots_t failed = 0;
     struct snapshot_root roots[HAMMER2_MAXCLUSTER] = {{NULL, NULL}};

@@ -5,6 +5,7 @@ from typing import Final
 
 from hammer2_oracle.selfcheck.fuzz.examples import NoExampleError, Step
 from hammer2_oracle.selfcheck.fuzz.player import Player, not_enabled
+from hammer2_proofs.original.operations.machine import KNOWN_TO_0_12
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_spec.original.semantics import Semantics, parse_stored
 
@@ -63,9 +64,8 @@ def _with_its_repairs(step: Step) -> Step:
     if step.rule != "begin" or "without" in arguments or version not in (1, 2):
         return step
     repairs = parse_stored("repaired-2" if as_in_the_store or version == 1 else "repaired-3")
-    return Step(
-        step.rule, arguments | {"without": tuple(name for name in Semantics._fields if not getattr(repairs, name))}
-    )
+    without = tuple(name for name in Semantics._fields[:KNOWN_TO_0_12] if not getattr(repairs, name))
+    return Step(step.rule, arguments | {"without": without})
 
 
 def _without_faults(step: Step) -> Step:

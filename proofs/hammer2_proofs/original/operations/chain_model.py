@@ -584,6 +584,7 @@ class Model:
             chain.flags = chain.flags & ~ChainFlag.INITIAL | ChainFlag.MODIFIED
             chain.error, chain.data = Error.IO, None
             self.unwritten.add(chain)
+            self.notes.append(("not written", chain))
         if answer == "done below a new indirect block":
             self.split.add(self.node_of(above).number)
             self._move(parent, self._indirect(self.node_of(above), above, chain.bref.key, chain.bref.keybits))

@@ -18,7 +18,7 @@ from hammer2_proofs.original.operations.reading import Reader
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original import cluster_rules as rules
 from hammer2_spec.original.effects.writing import error_of_a_refusal
-from hammer2_spec.original.quorum_rules import DECIDING_ALONE
+from hammer2_spec.original.quorum_rules import DECIDING_ALONE, are_enough
 from hammer2_spec.vocabulary import (
     CLUSTER_WROK,
     INODE_BYTES,
@@ -229,7 +229,7 @@ class Client(Reader):
         new = [chain for chain in self.model.chains[old:] if chain.bref.type != BrefType.INDIRECT]
         if error:
             self.demand(cluster is supplied, "A creation that fails leaves no cluster behind")
-            stuck = {chain for (chain,) in self.noted("not deleted")}
+            stuck = {chain for (chain,) in self.noted("not deleted") + self.noted("not written")}
             self.demand(stuck or not self.anywhere(key), "A creation that fails leaves nothing behind")
             gone = all(member.flags & ChainFlag.DESTROY or member in stuck for member in new)
             self.demand(gone, "A new chain that is rolled back is destroyed")
@@ -270,6 +270,13 @@ class Client(Reader):
         writable_chains = self.may_be_written(cluster)
         parents = {chain: chain.parent for _, chain in cluster.members()}
         writable_parents = [] if parent is None or not rules.can_be_written(parent) else self.may_be_written(parent)
+        able = [
+            i
+            for i, chain in cluster.members()
+            if chain in writable_chains and parent and parent.array[i].chain in writable_parents
+        ]
+        if self.on.semantics.withheld_writes and not are_enough(self.ideal, cluster, able):
+            writable_parents = []
         chains = [
             (chain, chain.parent in writable_parents) for i, chain in cluster.members() if chain in writable_chains
         ]

@@ -272,6 +272,7 @@ QUICK: Final = (
     Bounds(1, 1, worlds=tuple(name for name in WORLDS if name not in ("two masters", *_ONE_DEVICE))),
     Bounds(1, 2, ("scan",), ("three masters",)),  # two bad blocks
     Bounds(1, 2, ("create",), ("two masters",)),  # a creation that cannot be undone
+    Bounds(1, 2, ("delete",), ("three masters",)),  # a bad directory, and a bad element on another node
     Bounds(1, 2, worlds=_ONE_DEVICE),  # a failed write, and a read of its block
 )
 FULL: Final = (Bounds(1, 2), Bounds(2, 1))

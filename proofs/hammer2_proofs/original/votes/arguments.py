@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from inspect import isfunction
 from typing import Final, NamedTuple
 
-from hammer2_cluster.original import membership, snapshot, votes
+from hammer2_cluster.original import membership, searches, snapshot, votes
 from hammer2_cluster.original.matching import Element
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.runners import front_end
@@ -29,6 +29,8 @@ _RECHECKS: Final = ((front_end, "is_quorum_known"), (scripted, "is_quorum_known"
 """These also decide the state in which an operation leaves its other cluster, which the outlines leave out."""
 _INNER_OPERATIONS: Final = ((snapshot, "_snapshot_at"), (snapshot, "_take_back"))
 """These steps call whole operations on one node, which have their own outlines."""
+_NEW_FOCI: Final = ((searches, "_deciding_slot"), (searches, "_replace_a_focus_without_a_vote"))
+"""The outlines get the result of these as their given focus, from ``marked_runs``."""
 
 
 class Decision(NamedTuple):
@@ -73,6 +75,13 @@ class _Recorder:
 
         return call
 
+    def unrecorded(self, function: Function) -> Function:
+        def call(*arguments: object) -> object:
+            with self._paused():
+                return function(*arguments)
+
+        return call
+
     def inner_operation(self, function: Function) -> Function:
         async def call(*arguments: object) -> object:
             with self._paused():  # a scripted node never suspends
@@ -88,6 +97,7 @@ def recorded_decisions() -> Iterator[list[Decision]]:
     wraps = [Wrap(*place, recorder.decision) for place in _DECISIONS]
     wraps += [Wrap(*place, recorder.recheck) for place in _RECHECKS]
     wraps += [Wrap(*place, recorder.inner_operation) for place in _INNER_OPERATIONS]
+    wraps += [Wrap(*place, recorder.unrecorded) for place in _NEW_FOCI]
     with wrapped(wraps):
         yield recorder.decisions
 
@@ -109,7 +119,7 @@ def _text(value: object, size: int) -> str:
         case Element():
             return str(value.key)
         case Semantics():
-            return describe(value)
+            return describe(value._replace(modified_parents=True))  # no decision reads it; see AS_OUTLINED
         case Slot():
             return f"Slot({value.present}, {value.type}, {value.tid}, {value.error})"
         case set():

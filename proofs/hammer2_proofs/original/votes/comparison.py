@@ -10,6 +10,7 @@ from hammer2_proofs.original.votes.description import described, described_resul
 from hammer2_proofs.original.votes.drawing import any_marks, situations
 from hammer2_proofs.original.votes.marked_runs import (
     as_outlined,
+    is_decided_by_another,
     modelled_marks,
     with_its_differences,
     with_other_arguments,
@@ -17,7 +18,7 @@ from hammer2_proofs.original.votes.marked_runs import (
 from hammer2_proofs.original.votes.outlines import OUTLINES
 from hammer2_proofs.original.votes.replay import Aftermath, Replay, observable
 from hammer2_proofs.support.shrinking import shrink
-from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES
+from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES, the_focus_follows
 from hammer2_spec.original.votes.situation import Call, Result, Roster, Situation
 from hammer2_spec.original.votes.terms import is_counted, is_possible
 
@@ -60,7 +61,8 @@ def broken_rule(run: Run) -> tuple[str, str]:
         return NO_EXCEPTION, f"  the run ends with {error!r}"
     operation = OPERATION_OF[Call(situation.call)]
     for prop in PROPERTIES:
-        if prop.second is None and operation in prop.operations and not prop.holds(situation, result):
+        given = run.situation if prop.holds is the_focus_follows and is_decided_by_another(*run) else situation
+        if prop.second is None and operation in prop.operations and not prop.holds(given, result):
             return prop.sentence, ""
     return _difference_from_the_outline(run, result, aftermath, real)
 
@@ -81,6 +83,8 @@ def _difference_from_the_outline(
         return MARKS, f"  in the end the marked nodes are {sorted(aftermath.marked)}, but the model {in_the_model}"
     expected = with_its_differences(run.situation, run.marked, expected, aftermath.disconnected)
     uncompared = with_other_arguments(run.situation, modelled)
+    if is_decided_by_another(*run):
+        uncompared += ("followed",)
     real = [decision for decision in real if decision.name not in uncompared]
     if result != expected:
         return OUTLINE, described_result("its outline", run.as_outlined(), lambda _: expected)

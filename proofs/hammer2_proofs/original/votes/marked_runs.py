@@ -13,7 +13,7 @@ from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes.marks import Event, Kind, State
 from hammer2_spec.original.votes.situation import Call, End, Member, Node, Result, Situation
-from hammer2_spec.original.votes.terms import REPLICAS, SEARCHES, SOFT, given_slots, is_asked, tid_of_the_focus
+from hammer2_spec.original.votes.terms import ALONE, REPLICAS, SEARCHES, SOFT, given_slots, is_asked, tid_of_the_focus
 from hammer2_spec.vocabulary import CLUSTER_RDOK, Error, PfsType
 
 CREATIONS = (Call.CREATE, Call.ATTACH)
@@ -23,6 +23,16 @@ MARKING = (Call.MODIFY, Call.MODSYNC, Call.RESIZE, Call.RENAME, Call.DELETE, *CR
 
 def as_outlined(s: Situation, marked: set[int]) -> Situation:
     """Return the situation in which the outline does what the operation does with these marks."""
+    s = _with_the_marks(s, marked)
+    return s._replace(focus=_deciding_focus(s))
+
+
+def is_decided_by_another(s: Situation, marked: set[int]) -> bool:
+    """Return whether the focus of a search abstains, and another member decides in its place."""
+    return s.call in SEARCHES and as_outlined(s, marked).focus != _with_the_marks(s, marked).focus
+
+
+def _with_the_marks(s: Situation, marked: set[int]) -> Situation:
     s = s._replace(nodes=tuple(_with_a_mark(s.call, node) if i in marked else node for i, node in enumerate(s.nodes)))
     if marked and not s.error and s.call in (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT):
         s = _after_a_new_vote(s)
@@ -33,6 +43,35 @@ def as_outlined(s: Situation, marked: set[int]) -> Situation:
     if s.call == Call.LOAD and tid_of_the_focus(s) is None:
         return _with_only_its_soft_masters(s)
     return s
+
+
+def _deciding_focus(s: Situation) -> int | None:
+    """searches._deciding_slot and searches._replace_a_focus_without_a_vote."""
+    heard = {i for i, node in enumerate(s.nodes) if node.member.held and node.arrives and not node.disconnects}
+    errors = {i: s.nodes[i].member.error for i in heard}
+    is_silent = any(is_asked(node.member) and not (node.arrives or node.disconnects) for node in s.nodes)
+    has_never_had_one = s.focus is None and s.lost_tid is None and not is_silent
+    if s.call in (Call.PARENT, Call.PARENT_OF_A_ROOT) and (s.focus in heard or has_never_had_one):
+        voters = {i for i in heard if not (s.nodes[i].fails or s.nodes[i].error)}
+        soft = {i for i in voters if s.roster.types[i] == PfsType.SOFT_MASTER and not errors[i]}
+        return s.focus if s.focus in voters else _next_focus(s, errors, min(soft, default=None))
+    if s.call not in SEARCHES or s.focus is None:
+        return s.focus
+    asked = heard & outlines.usable_members(outlines.given(s), CLUSTER_RDOK)
+    failed = {i for i in asked if s.nodes[i].fails and (s.call == Call.LOOKUP or s.nodes[i].other.held)}
+    if s.focus not in failed or s.roster.types[s.focus] not in ALONE or not outlines.is_known(outlines.given(s)):
+        return s.focus
+    return _next_focus(s, errors | dict.fromkeys(failed, Error.IO), s.focus)
+
+
+def _next_focus(s: Situation, errors: dict[int, int], wanted: int | None) -> int | None:
+    """membership.next_focus, among the members that ``errors`` has."""
+    slots = tuple(
+        Slot(True, s.roster.types[i], node.member.tid, errors[i]) if i in errors else ABSENT
+        for i, node in enumerate(s.nodes)
+    )
+    chosen = resolve(slots, s.roster.nmasters, None, s.flags, REPAIRED).focus
+    return votes.followed(slots, s.roster.nmasters, chosen, wanted, REPAIRED)
 
 
 def _with_a_mark(call: int, node: Node) -> Node:
@@ -86,6 +125,8 @@ def with_its_differences(s: Situation, marked: set[int], outlined: Result, disco
     """Return the result of an outline, with the effects of the repairs across calls. marked: those at the start."""
     if s.call == Call.LOAD and outlined.end == End.SERVED:  # the members that it ignores stay in the cluster
         return outlined._replace(members=_without(given_slots(s), marked | _failed_members(s)))
+    if is_decided_by_another(s, marked) and outlined.end == End.SERVED:  # the element cannot follow the old focus
+        return outlined._replace(focus=resolve(outlined.members, s.roster.nmasters, None, 0, REPAIRED).focus)
     if s.call not in STEPS:
         return outlined
     if outlined.end == End.SERVED:  # if a super-root has served it, a group may have the write only on late members
@@ -156,7 +197,7 @@ def modelled_marks(s: Situation, marked: set[int], outlined: Result, disconnecte
             if outlined.end == End.SERVED and outlined.focus in nodes:
                 write = write._replace(kind=Kind.ACCEPTED_WRITE)
             elif outlined.end != End.SERVED and s.call in CREATIONS:  # a scripted node can always undo it
-                write = write._replace(kind=Kind.UNDONE_CREATE, whole=set(), damaged=set())
+                write = write._replace(kind=Kind.UNDONE_CREATE, whole=set())
             if not marks.is_possible(state, write):
                 return None
             state = mark_model.after(state, write)
@@ -171,7 +212,7 @@ def _effects(s: Situation, marked: set[int], disconnected: set[int]) -> tuple[se
     late = step.begun.sent & step.late - marked - disconnected
     # A disconnect marks no node outside the groups, so such a focus of modsync still counts as having the edit.
     keeps_its_edit = s.call == Call.MODSYNC and s.focus is not None and s.focus not in set().union(*_groups(s))
-    if not (step.used or keeps_its_edit):  # the queued steps are withdrawn
+    if not (step.used or keeps_its_edit or s.call in CREATIONS):  # the queued steps are withdrawn; a creation is undone
         written, late = written - step.late, set()
     damaged = {i for i in written if s.nodes[i].error}
     return step.used | (written - damaged), damaged, late

@@ -30,9 +30,9 @@ from hammer2_proofs.original.votes.abstraction import COUNTS, ON_ONE_SLOT, OVERL
 from hammer2_proofs.original.votes.description import described, is_usual
 from hammer2_proofs.original.votes.inputs import any_roster, any_situation, domain, roster_domain
 from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
-from hammer2_proofs.original.votes.replay import replay
+from hammer2_proofs.original.votes.replay import AS_OUTLINED, replay
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, Semantics, all_but
+from hammer2_spec.original.semantics import ACROSS_CALLS, Semantics, all_but
 from hammer2_spec.original.votes import properties
 from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES, Property
 from hammer2_spec.original.votes.situation import End
@@ -251,7 +251,7 @@ def of_size(operation: str, prop: Property, count: int) -> Obligation:
             return prop.holds(*(part for s in situations for part in (s, replay(s, semantics=semantics))))
 
         with suppress(NotReproduced):
-            return confirmed(partial(holds_under, REPAIRED), text)
+            return confirmed(partial(holds_under, AS_OUTLINED), text)
         return confirmed(partial(holds_under, all_but(*ACROSS_CALLS)), f"{text}\n{HIDDEN}")
 
     given = *hypotheses, *ranges, truth(Lifter().lift(is_counted, any_roster(count)))

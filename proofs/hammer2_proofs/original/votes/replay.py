@@ -13,11 +13,13 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.votes.scripted import Chains, Client
 from hammer2_spec.original.decision.configuration import ABSENT
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.original.semantics import Semantics, all_but
 from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
 from hammer2_spec.original.votes.terms import ACCESS, SEARCHES
 from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, KEY_MAX, ChainFlag, PfsType
 
+AS_OUTLINED: Final = all_but("modified_parents")
+"""A situation has one step for each node, so that of an insertion begins after the ``modify`` of its parent."""
 _WITH_ANOTHER_RESULT: Final = (*SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CREATE, Call.ATTACH)
 """The calls whose result is not the given cluster."""
 _EDIT: Final = b"\x01" * INODE_BYTES
@@ -31,7 +33,7 @@ class Aftermath(NamedTuple):
     marked: set[int]
 
 
-def replay(situation: Situation, marked: Collection[int] = (), semantics: Semantics = REPAIRED) -> Result:
+def replay(situation: Situation, marked: Collection[int] = (), semantics: Semantics = AS_OUTLINED) -> Result:
     """Return the result of the real operation. Raises whatever that raises."""
     return Replay(situation, marked, semantics).result()
 
@@ -48,7 +50,7 @@ def observable(result: Result, call: int) -> Result:
 class Replay:
     """One run, with the two clusters of its situation."""
 
-    def __init__(self, situation: Situation, marked: Collection[int], semantics: Semantics = REPAIRED) -> None:
+    def __init__(self, situation: Situation, marked: Collection[int], semantics: Semantics = AS_OUTLINED) -> None:
         """marked: the nodes that earlier calls have marked."""
         self._situation = situation
         self._chains = Chains(situation)
