@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
+from hammer2_cluster.original.elements import inode_of
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Pfs
 from hammer2_cluster.runners.node import Fenced
 from hammer2_spec.vocabulary import BrefFlag, ChainFlag, Error
@@ -118,11 +119,11 @@ class Journal:
             self._note(chain, self.delete)
 
     async def modify(self, chain: Chain, flags: int) -> None:
-        """Modify a chain and digest the change."""
+        """Modify a chain and digest the change. Block tables differ between nodes, so one counts as its inode."""
         self._fence_content(chain)
         await self._below.modify(chain, flags)
         if not chain.error:
-            self._note(chain, self.modify)
+            self._note(inode_of(chain), self.modify)
 
     async def resize(self, ip: Inode | None, parent: Chain, chain: Chain, nradix: int, flags: int) -> None:
         """Resize a chain and digest the change."""

@@ -61,7 +61,8 @@ def _deciding_focus(s: Situation) -> int | None:
     failed = {i for i in asked if s.nodes[i].fails and (s.call == Call.LOOKUP or s.nodes[i].other.held)}
     if s.focus not in failed or s.roster.types[s.focus] not in ALONE or not outlines.is_known(outlines.given(s)):
         return s.focus
-    return _next_focus(s, errors | dict.fromkeys(failed, Error.IO), s.focus)
+    focus = _next_focus(s, errors | dict.fromkeys(failed, Error.IO), s.focus)
+    return focus if focus is not None and s.roster.types[focus] == s.roster.types[s.focus] else s.focus
 
 
 def _next_focus(s: Situation, errors: dict[int, int], wanted: int | None) -> int | None:
