@@ -37,7 +37,7 @@ text of the broken claims, the states of the counterexample, the other affected 
 reproduce it. `make pages` writes these pages. Upstream has [its own list](../vote-findings.md).
 
 - **F** findings are defects in the code of [the original](../../explanation/trusted-base.md#the-original).
-  There are {defects}. F48 and F50 are not among them, because they
+  There are {defects}. F48 and F50 to F54 are not among them, because they
   [correct our own repairs](#corrections-of-our-own-repairs).
 - **P** findings are mechanisms that the [replication protocol](../../explanation/protocol.md) needs.
 - **V** findings are invariants that fail if the original's comments on failure handling are implemented literally.
@@ -70,7 +70,7 @@ SEARCHES: Final = """
 - For a defect of `resolve`, z3 finds the smallest cluster that violates the property, and CPython confirms it.
 - For a defect of another operation, the search runs every test program on every initial cluster (world), with up to
   {faults} faults or other unusual answers from the chain layer, smallest runs first.
-- For F47 to F50, it runs one of [the sequences](../../explanation/across-calls.md#the-search) in their worlds.
+- For F47 to F54, it runs one of [the sequences](../../explanation/across-calls.md#the-search) in their worlds.
 - For a P or V finding, the model checker searches all states breadth first. The trace has the actions of
   [the protocol](../protocol-results.md#actions) or of [the tree](../protocol-results.md#below-the-root)."""
 TAIL: Final = """

@@ -26,7 +26,7 @@ _STEP_OF_THE_TITLE: Final = {
     "replaced_focus": "find",
     "modified_parents": "create",
     "checked_elements": "attach",
-    "withheld_writes": "delete",
+    "withheld_writes": "delete later",
 }
 """A defect across calls shows in many sequences. Its finding uses the one that its title describes."""
 

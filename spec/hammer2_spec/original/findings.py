@@ -702,8 +702,8 @@ FINDINGS: dict[str, Finding] = {
         claims=("C82", "C83"),
         story=(
             "The chain layer may attach an element, fail to write its block, and report that only in the element's "
-            "error. The repairs of F25 and F27 look only at the result and at the parent. Unless the node is marked, "
-            "and under a super-root none is, the next lock reads the unfilled block."
+            "error. The repairs of F25 and F27 look only at the result and at the parent. So the node stays unmarked "
+            "if the creation is undone, and under a super-root the next lock reads the unfilled block."
         ),
         mended="The insertion has failed on that node, which is damaged. Under a super-root, the element is flagged.",
         corrects=("F25", "F27"),

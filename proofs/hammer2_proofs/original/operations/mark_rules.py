@@ -89,10 +89,11 @@ class MarkRules:
                     yield ALIKE, f"nodes {nodes[0].number} and {node.number} differ"
 
     def _is_in_vain(self, answers: Sequence[Answered]) -> bool:
-        """A member under another parent counts as failing during the call, which nothing could foresee."""
+        """A member whose sound parent is not its own counts as failing during the call."""
         model = self._model
         asked = {node for node, _, _ in answers}
-        is_foreseeable = all(note[0] != "parent mismatch" for note in model.notes)
+        mismatches = [note[-1] for note in model.notes if note[0] == "parent mismatch"]
+        is_foreseeable = not any(isinstance(against, Chain) and not against.error for against in mismatches)
         are_masters = all(model.types[node] == PfsType.MASTER for node in asked)
         return is_foreseeable and are_masters and 2 * len(asked) <= model.nmasters
 

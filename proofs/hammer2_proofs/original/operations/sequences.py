@@ -151,6 +151,14 @@ class _Steps:
         with self._found(directory, FIRST) as found:
             self._client.delete(directory, found)
 
+    def delete_later(self) -> None:
+        directory = self._open()
+        with self._found(directory, FIRST) as held:
+            with suppress(_Refused), self._found(directory, SECOND):
+                pass  # the directory may now lack another node than the element does
+            _require(not directory.error)
+            self._client.delete(directory, held)
+
     def attach(self) -> None:
         directory = self._open()
         with self._found(directory, FIRST) as found:
@@ -218,6 +226,7 @@ STEPS: Final[Mapping[str, Callable[[_Steps], None]]] = {
     "edit": _Steps.edit,
     "create": _Steps.create,
     "delete": _Steps.delete,
+    "delete later": _Steps.delete_later,
     "resize": _Steps.resize,
     "replace": _Steps.replace,
     "attach": _Steps.attach,
@@ -272,7 +281,7 @@ QUICK: Final = (
     Bounds(1, 1, worlds=tuple(name for name in WORLDS if name not in ("two masters", *_ONE_DEVICE))),
     Bounds(1, 2, ("scan",), ("three masters",)),  # two bad blocks
     Bounds(1, 2, ("create",), ("two masters",)),  # a creation that cannot be undone
-    Bounds(1, 2, ("delete",), ("three masters",)),  # a bad directory, and a bad element on another node
+    Bounds(1, 2, ("delete later",), ("three masters",)),  # a bad directory, and a bad element on another node
     Bounds(1, 2, worlds=_ONE_DEVICE),  # a failed write, and a read of its block
 )
 FULL: Final = (Bounds(1, 2), Bounds(2, 1))
