@@ -64,8 +64,9 @@ def test_a_set_keeps_its_answers(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("repair", ACROSS_CALLS)
+@pytest.mark.parametrize("repair", [repair for repair in ACROSS_CALLS if repair != "checked_elements"])
 def test_the_recordings_show_a_later_repair(repair):
+    """The chain layer of that release never failed to write an inserted element."""
     semantics = parse_stored("repaired-2")._replace(**{repair: True})
     assert any(check_trace(trace, semantics) for trace in recordings("repaired-2"))
 

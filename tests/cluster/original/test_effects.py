@@ -35,6 +35,13 @@ MET_BY_A_MARK = (
     "topology.a_member_that_fails_leaves_the_parent_too",
 )
 """These rules accept a marked node, and their bugs leave one. So they break only without the marks."""
+HIDDEN_BY = {
+    "topology.only_accepted_members_get_the_element": "modified_parents",
+    "topology.a_creation_fails_only_if_too_few_members_take_it": "modified_parents",
+    "reference.success_marks_every_node_without_the_element": "modified_parents",
+    "reference.a_refused_parent_has_the_focus_under_which_no_answer_has_won": "replaced_focus",
+}
+"""These repairs mark the node, or replace the focus, before the bug of the rule can show."""
 
 
 def name_of(contract):
@@ -69,6 +76,7 @@ def test_a_bug_breaks_its_rule(name):
     program, world, *answers = BUGS[name].check.split("; ")
     picks = list(map(int, answers))
     semantics = all_but(*ACROSS_CALLS) if name in MET_BY_A_MARK else REPAIRED
+    semantics = all_but(HIDDEN_BY[name]) if name in HIDDEN_BY else semantics
     run(program, world, Script(picks), semantics)
     words = rule.partition(".")[2].replace("_", " ")
     with (

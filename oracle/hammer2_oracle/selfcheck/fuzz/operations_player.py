@@ -37,7 +37,7 @@ class OperationsPlayer(Player):
             self.machine.with_faults(step.arguments.get(_FAULTS, {}))
         elif _FAULTS in step.arguments:
             raise not_enabled(step)
-        super().take(_without_faults(_with_its_repairs(step)))
+        super().take(_without_faults(_with_its_count(_with_its_repairs(step))))
 
     def other_starts(self) -> list[Step]:
         """See ``Player``. Another world of the same size may begin in a state that took several steps to build."""
@@ -66,6 +66,13 @@ def _with_its_repairs(step: Step) -> Step:
     repairs = parse_stored("repaired-2" if as_in_the_store or version == 1 else "repaired-3")
     without = tuple(name for name in Semantics._fields[:KNOWN_TO_0_12] if not getattr(repairs, name))
     return Step(step.rule, arguments | {"without": without})
+
+
+def _with_its_count(step: Step) -> Step:
+    """Releases up to 0.12.0 have not saved the number of their repairs."""
+    if step.rule != "begin" or "known" in step.arguments:
+        return step
+    return Step(step.rule, step.arguments | {"known": KNOWN_TO_0_12})
 
 
 def _without_faults(step: Step) -> Step:

@@ -21,6 +21,7 @@ from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_proofs.original.operations.chain_model import EDITED
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec.original import quorum_rules
 from hammer2_spec.original.effects.data import sources
 from hammer2_spec.original.effects.parent import votes_on_the_directory
 from hammer2_spec.original.effects.searches import (
@@ -442,6 +443,7 @@ class Reader(Judge):
         focus_slot = deciding_focus(self.ideal, cluster)
         before = dict(cluster.members())
         above: Cluster = self.perform(lookups.parent, cluster)
+        focus_slot = self._focus_of_the_vote(before, cluster, focus_slot)
         open_to_others = {child for _, *held in self.noted("waits") for child in held}
         rule = "parent() holds no child while it waits for a parent"
         self.demand(open_to_others.isdisjoint(before.values()), rule)
@@ -459,6 +461,16 @@ class Reader(Judge):
             self.check_resolved(above, focus_slot)
         self.check_resolved(cluster, focus_slot)
         return above
+
+    def _focus_of_the_vote(self, before: Mapping[int, Chain], cluster: Cluster, focus_slot: int | None) -> int | None:
+        """Return the child's focus when the directories are counted. One without a vote gives way (F51)."""
+        voters = votes_on_the_directory(self.on, cluster, before)
+        if focus_slot in voters or not self.on.semantics.replaced_focus:
+            return focus_slot
+        failed = [i for i, chain in before.items() if chain.error]
+        soft = [i for i in voters if self.model.types[i] == PfsType.SOFT_MASTER and i not in failed]
+        foci = quorum_rules.foci_among(self.ideal, cluster, before, failed, min(soft, default=None))
+        return min(foci, key=lambda i: 0 if i is None else before[i].error)
 
     def _check_directories(
         self, before: Mapping[int, Chain], cluster: Cluster, above: Cluster, follows: int | None

@@ -94,7 +94,7 @@ def test_every_edge_is_reached(semantics):
 @pytest.mark.parametrize("operation", CALLS)
 def test_the_directed_cases_exist_and_the_reference_passes_them(operation):
     numbers = {number for group in chosen_numbers()[operation].values() for number in group}
-    assert all(any(candidate(operation, number, REPAIRED)) for number in numbers)
+    assert all(any(any(candidate(operation, number, each)) for each in WITH_CONTRACTS) for number in numbers)
     for semantics in WITH_CONTRACTS:
         cases = [*filter(is_specified, directed_cases(semantics, [operation]))]
         assert len(cases) > len(numbers) / 2

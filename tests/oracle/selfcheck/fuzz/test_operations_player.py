@@ -12,7 +12,7 @@ from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import Judge, Violation
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.support.machines import StaleStepError
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
+from hammer2_spec.original.semantics import ACROSS_CALLS, IN_DIRECTORIES, REPAIRED, all_but
 
 SEEDED = (
     "steps1.eNqlUtFuwyAM_BXkZx7Sae22_EpUIUJMiUpxBERRNu3fR1jaZtPabt0bxsed70wF1KGXsSUXgFcV1LhrHfA3CIgNlJvHouAwkLepgGg"
@@ -88,8 +88,9 @@ def test_new_runs_have_all_repairs(monkeypatch):
         ({}, all_but(*ACROSS_CALLS)),
         ({"version": 1, "as_in_the_store": False}, all_but(*ACROSS_CALLS)),
         ({"version": 2, "as_in_the_store": True}, all_but(*ACROSS_CALLS)),
-        ({"version": 2}, REPAIRED),
-        ({"without": ()}, REPAIRED),
+        ({"version": 2}, all_but(*IN_DIRECTORIES)),
+        ({"without": ()}, all_but(*IN_DIRECTORIES)),
+        ({"without": (), "known": len(REPAIRED)}, REPAIRED),
     ],
 )
 def test_only_a_saved_run_without_the_marks_lacks_the_rule_across_calls(version, semantics):
@@ -98,10 +99,10 @@ def test_only_a_saved_run_without_the_marks_lacks_the_rule_across_calls(version,
     player.machine.client.model.nodes[0].elements()[0].parent = None
     error = play(player, [Step("open", {"shared": False}), Step("scan", {"by_key": False, "nolock": False})]).error
     assert player.machine.client.on.semantics == semantics
-    assert isinstance(error, Violation) == (semantics == REPAIRED)
+    assert isinstance(error, Violation) == semantics.marked_nodes
 
 
-@pytest.mark.parametrize("unknown", [{"version": 3}, {"without": ("patience",)}])
+@pytest.mark.parametrize("unknown", [{"version": 3}, {"without": ("patience",)}, {"without": (), "known": 99}])
 def test_a_run_with_unknown_repairs_is_stale(unknown):
     with pytest.raises(StaleStepError):
         new_player("operations").take(Step("begin", {"seed": 0, "world": "a master", "bad": 0, **unknown}))

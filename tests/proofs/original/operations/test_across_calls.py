@@ -133,7 +133,7 @@ def test_only_the_flag_keeps_the_unfilled_block_of_a_single_device_from_a_read(s
 
 def test_the_machine_has_the_rule(monkeypatch):
     assert edit_after_a_read_error_and_look_again() == 1
-    monkeypatch.setattr("hammer2_proofs.original.operations.machine.all_but", lambda: all_but("marked_nodes"))
+    monkeypatch.setattr("hammer2_proofs.original.operations.machine.all_but", lambda *_: all_but("marked_nodes"))
     with pytest.raises(Violation, match=READS_THE_LAST_WRITE):
         edit_after_a_read_error_and_look_again()
 
@@ -233,7 +233,8 @@ def test_an_operation_may_not_shrink_the_quorum():
 )
 def test_each_rule_of_the_marks_can_fail(wrong, step, world, rule):
     with injected(Edit("hammer2_cluster.original.votes:to_mark", "nodes - took if took else touched", wrong)):
-        assert first_failure(REPAIRED, step, world, 1).rule == rule
+        # With F52, a creation that no node takes has still changed the directory.
+        assert first_failure(all_but("modified_parents") if step == "create" else REPAIRED, step, world, 1).rule == rule
 
 
 def test_a_write_clears_ssynced_in_its_own_cluster_and_the_next_search_in_the_parent():

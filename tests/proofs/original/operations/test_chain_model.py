@@ -227,6 +227,22 @@ def it_has_the_new_size_and_the_error(node: Node) -> bool:
     return (node.element.bytes, node.element.error) == (2048, Error.IO)
 
 
+def is_attached_and_unwritten(node: Node, chain: Chain) -> bool:
+    return chain.parent is node.root and chain.error == Error.IO and chain in node.model.unwritten
+
+
+def the_created_chain_is_attached_and_unwritten(node: Node) -> bool:
+    item = ClusterItem()
+    error = at_once(node.model.create(ClusterItem(node.lock(node.root)), item, None, 9, 0, BrefType.DATA, 1024, 0))
+    return error == 0 and is_attached_and_unwritten(node, item.chain)
+
+
+def the_renamed_chain_is_attached_and_unwritten(node: Node) -> bool:
+    node.lock(node.element).parent = None
+    at_once(node.model.rename(ClusterItem(node.lock(node.root)), node.element, None, 0))
+    return is_attached_and_unwritten(node, node.element)
+
+
 EFFECTS: dict[tuple[str, str], Callable[[Node], bool]] = {
     ("load", "read error"): a_read_error_leaves_no_data,
     ("load", "wrong check code"): a_wrong_check_code_comes_with_the_data_and_stays,
@@ -240,8 +256,10 @@ EFFECTS: dict[tuple[str, str], Callable[[Node], bool]] = {
     ("parent when nothing is found", "a block below"): the_slot_goes_down_to_a_block,
     ("create", "done below a new indirect block"): created_chain_is_below_a_new_block,
     ("create", "no space"): an_error_leaves_both_slots_as_they_were,
+    ("create", "write error on the element"): the_created_chain_is_attached_and_unwritten,
     ("rename", "done below a new indirect block"): renamed_chain_is_below_a_new_block,
     ("rename", "not done"): it_stays_detached,
+    ("rename", "write error on the element"): the_renamed_chain_is_attached_and_unwritten,
     ("delete", "not done"): it_stays_attached,
     ("delete", "write error on the parent"): the_parent_has_the_error,
     ("modify", "write error"): a_write_error_leaves_it_modified_without_data,
