@@ -40,6 +40,7 @@ from hammer2_spec.vocabulary import (
     ClusterFlag,
     Error,
     Lookup,
+    PfsType,
     Resolve,
 )
 

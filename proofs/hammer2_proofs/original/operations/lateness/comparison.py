@@ -12,6 +12,7 @@ from hammer2_cluster.original.data import rdata
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.snapshot import CLID, FSID
 from hammer2_proofs.original.operations.caller import EDIT, FAILED, Call
+from hammer2_proofs.original.operations.chain_model import UNWRITTEN_ELEMENT
 from hammer2_proofs.original.operations.lateness.late_programs import reconnect
 from hammer2_proofs.original.operations.lateness.late_run import LateRun
 from hammer2_proofs.original.operations.lateness.sequential import (
@@ -207,11 +208,18 @@ class Comparison:
         run.demand(not missing, "An accepted write is on every trusted member", f"nodes {sorted(missing)} lack it")
 
     def _check_all_or_nothing(self, run: LateRun, facts: list[frozenset[Fact]]) -> None:
-        """A node may keep part of the write only if the deletion that takes it back has had a fault of its own."""
+        """A node may keep part of the write only if the deletion that takes it back has had a fault of its own.
+
+        A node that could not write the element is marked instead, and gets no deletion (F53).
+        """
         number = len(run.calls) - 1
         has_failed = run.calls[number].result == FAILED
         holders = set() if has_failed else self._holders(run, facts)
-        faults = [answer for answer in run.bad_answers_given if answer.question not in ("modify", "create")]
+        faults = [
+            each
+            for each in run.bad_answers_given
+            if each.question not in ("modify", "create") or each.answer == UNWRITTEN_ELEMENT
+        ]
         for node in self._reference[number].in_sync - run.lost - holders - {answer.node for answer in faults}:
             added = facts[node] - self._facts_before(number)[node]
             is_attached = any(fact.name == "directory" and fact.value is not None for fact in added)

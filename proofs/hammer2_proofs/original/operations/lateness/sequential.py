@@ -34,8 +34,13 @@ class Fact(NamedTuple):
 
 
 def facts_of(model: Model, node: Node) -> frozenset[Fact]:
-    """Return what a node stores, except for block tables, random ids and the byte that other clients write."""
+    """Return what a node stores, except for block tables, random ids and the byte that other clients write.
+
+    An insertion modifies whichever table its search has reached, so a modified table counts as its modified inode.
+    """
     facts = []
+    tables = [chain for chain in node.chains if chain.bref.type == BrefType.INDIRECT]
+    with_modified_tables = {inode_above(table) for table in tables if table.flags & ChainFlag.MODIFIED}
     for number, chain in enumerate(chain for chain in node.chains if chain.bref.type != BrefType.INDIRECT):
         directory = inode_above(chain)
         facts += [
@@ -43,8 +48,8 @@ def facts_of(model: Model, node: Node) -> frozenset[Fact]:
             Fact(number, "directory", directory and directory.id),
             Fact(number, "methods", chain.bref.methods),
         ]
-        if chain.flags:
-            facts += [Fact(number, name, True) for name, flag in _FLAGS if chain.flags & flag]
+        if flags := chain.flags | (ChainFlag.MODIFIED if chain in with_modified_tables else 0):
+            facts += [Fact(number, name, True) for name, flag in _FLAGS if flags & flag]
         if not chain.error:
             content = bytearray(model.stored(chain) if chain.data is None else chain.data)
             content[WRITTEN_BY_OTHERS] = 0
