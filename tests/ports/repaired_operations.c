@@ -999,6 +999,9 @@ int hammer2_cluster_create(hammer2_trans_t *trans, hammer2_cluster_t *cparent, h
 
     slots_t damaged = damaged_by_insertion(cparent, cluster, slots);
     slots_t took = slots & ~failed & ~damaged;
+
+    note_write(cparent, 0, damaged); /* before their locks are released */
+
     int error = end_insertion(cparent, cluster, skipped, failed | damaged, granted);
 
     if (!error) { /* only now is it certain that the creation stands */

@@ -185,7 +185,7 @@ async def rename(
     Raises:
         KernelAssert: L1058 if a slot changes.
     """
-    has_lost_the_parent = cluster is not None and await _modify_the_parent(on, cparent, cluster)
+    has_lost_the_parent = await _modify_the_parent(on, cparent, deref(cluster))
     if not on.semantics.kept_focus:
         deref(cluster).focus = None
         deref(cparent).focus = None

@@ -42,6 +42,8 @@ def settings(semantics: Semantics) -> Iterator[Setting]:
     for spec, offsets in EDITS:
         for offset in offsets:
             yield Setting("modsync", World((spec, spec), 2), arguments=partial(_edit_of_one_byte, offset))
+    if semantics.replaced_focus:  # a search then leaves no refused cluster with a sound soft member
+        yield Setting("load_async", World((NodeSpec(PfsType.SOFT_SLAVE),) * 2, 1), arguments=_load_of_a_refused_parent)
     if not (semantics.searches_from_above or semantics.rejoined_scans):  # only these repairs compute with keys
         return
     for spec in DIRECTORIES:
@@ -61,6 +63,13 @@ def _edit_of_one_byte(offset: int, caller: Caller) -> Arguments:
     caller.do(modifying.modsync, element)
     needed(needed(element.focus).data)[offset] ^= 1
     return (element,)
+
+
+def _load_of_a_refused_parent(caller: Caller) -> Arguments:
+    """Another client has deleted the element on the node of the focus, so no directory wins."""
+    element, _ = caller.do(lookups.lookup, caller.directory(), KEY_MAX, 0, KEY_MAX, 0)
+    needed(needed(element).focus).parent = None
+    return caller.do(lookups.parent, element), lambda _: None, object()
 
 
 def _second_search(key: int, end: int, caller: Caller) -> Arguments:
