@@ -73,8 +73,10 @@ def uneven(*verbs):
 def test_the_tid_of_a_directory_does_not_depend_on_its_tables():
     cases = uneven("create", "delete")
     assert not any(case.failure() for case in cases)
-    with injected(Edit(f"{CHAINS}.delete", "self.content is Content.ANY_TREE", "False")):
-        assert any("different content" in str(case.failure()) for case in cases)
+    with injected(Edit("hammer2_cluster.original.topology:_modify_the_parent", "cparent is None", "True")):
+        assert not any(case.failure() for case in cases)  # the chain layer covers a set of repairs without F52
+        with injected(Edit(f"{CHAINS}.delete", "self.content is Content.ANY_TREE", "False")):
+            assert any("different content" in str(case.failure()) for case in cases)
 
 
 @pytest.mark.parametrize("embeds_first", [False, True])
