@@ -1,4 +1,4 @@
-"""The default cases fail the plain port if any part of the repairs of F47 to F50 is wrong."""
+"""The default cases fail the plain port if any part of the repairs of F47 to F53 is wrong."""
 
 import pytest
 
@@ -57,7 +57,8 @@ BUGS = {
             f"note_write(pmp, took, touched); {NO_VOTE[0]}",
             "note_write(pmp, took, touched)",
         ),
-        Edit("hammer2_plain.topology:create", "end_write(cluster, granted)", "0"),
+        Edit("hammer2_plain.topology:begin_insertion", "modify(below, cparent, 0)", "pass"),
+        Edit("hammer2_plain.topology:is_damaged", "chain.error != 0", "False"),
         Edit("hammer2_plain.topology:create", "touched.remove(slot)", "pass"),
         Edit("hammer2_plain.topology:create", "chain.parent is None", "True"),
         Edit("hammer2_plain.topology:create", "not above.error", "True"),
@@ -101,7 +102,7 @@ BUGS = {
         Edit(
             "hammer2_plain.lookups:vote_on_the_element", "outvoted + unreadable", "(outvoted := outvoted + unreadable)"
         ),
-        Edit("hammer2_plain.lookups:vote_on_the_element", "outvoted or unreadable", "outvoted"),
+        Edit("hammer2_plain.lookups:vote_on_the_element", "if unreadable:", "if False:"),
         Edit("hammer2_plain.ascent:restart_at_the_directory", NO_VOTE[0], f"{REMOVE_UNREADABLE}; {NO_VOTE[0]}"),
     ],
     "next": [
