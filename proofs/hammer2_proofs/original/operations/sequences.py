@@ -19,10 +19,11 @@ from hammer2_proofs.original.operations.chain_model import EDITED, QUESTIONS, Ch
 from hammer2_proofs.original.operations.client import KEYBITS, Client
 from hammer2_proofs.original.operations.programs import AnyClient, Program
 from hammer2_proofs.original.operations.search import Case, World
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics, repairs_directories
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, PfsType
 
 SCAN_IS_SERVED: Final = "A scan goes on while each of its searches can read the blocks of a majority"
+SOFT_IS_SERVED: Final = "A search succeeds while a soft master has had no fault"
 FIRST, SECOND, FREE = 2, 4, 6
 
 _node = partial(NodeSpec, keys=(FIRST, SECOND), keybits=KEYBITS, element=BrefType.DATA)
@@ -150,6 +151,14 @@ class _Steps:
         with self._found(directory, FIRST) as found:
             self._client.delete(directory, found)
 
+    def delete_later(self) -> None:
+        directory = self._open()
+        with self._found(directory, FIRST) as held:
+            with suppress(_Refused), self._found(directory, SECOND):
+                pass  # the directory may now lack another node than the element does
+            _require(not directory.error)
+            self._client.delete(directory, held)
+
     def attach(self) -> None:
         directory = self._open()
         with self._found(directory, FIRST) as found:
@@ -172,7 +181,15 @@ class _Steps:
             found, _ = self._client.lookup(directory, key, KEY_MAX)
             if found is not None:
                 self._client.unlock(found)
+            if directory.error and repairs_directories(self._client.on.semantics):
+                self._check_refused_search()
             _require(not directory.error)
+
+    def _check_refused_search(self) -> None:
+        model = self._client.model
+        soft = {node for node, role in enumerate(model.types) if role == PfsType.SOFT_MASTER}
+        faulty = {node for node, question, answer in model.answered if answer != QUESTIONS[question][0]}
+        self._client.demand(not soft or soft <= faulty | deref(model.pfs).behind, SOFT_IS_SERVED)
 
     def scan(self) -> None:
         client, directory = self._client, self._open()
@@ -209,6 +226,7 @@ STEPS: Final[Mapping[str, Callable[[_Steps], None]]] = {
     "edit": _Steps.edit,
     "create": _Steps.create,
     "delete": _Steps.delete,
+    "delete later": _Steps.delete_later,
     "resize": _Steps.resize,
     "replace": _Steps.replace,
     "attach": _Steps.attach,
@@ -263,6 +281,7 @@ QUICK: Final = (
     Bounds(1, 1, worlds=tuple(name for name in WORLDS if name not in ("two masters", *_ONE_DEVICE))),
     Bounds(1, 2, ("scan",), ("three masters",)),  # two bad blocks
     Bounds(1, 2, ("create",), ("two masters",)),  # a creation that cannot be undone
+    Bounds(1, 2, ("delete later",), ("three masters",)),  # a bad directory, and a bad element on another node
     Bounds(1, 2, worlds=_ONE_DEVICE),  # a failed write, and a read of its block
 )
 FULL: Final = (Bounds(1, 2), Bounds(2, 1))
