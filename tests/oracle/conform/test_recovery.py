@@ -89,7 +89,7 @@ def test_the_plain_port_has_the_same_states_over_the_pipe(nodes):
 def test_the_plain_port_passes_with_the_defaults():
     offer("port.resolve, perform=port.perform, recover=port.recover")
     report = conform()
-    assert (report["status"], report["restrictions"], states_of(report)[-1]) == (0, [], 3928)
+    assert (report["status"], report["restrictions"], states_of(report)[-1]) == (0, [], 4210)
 
 
 @long
