@@ -1,8 +1,9 @@
 """Find the package ``hammer2_plain`` in a user's folder, and let the checks import it in place of the installed one."""
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from importlib import import_module
 from importlib.machinery import FileFinder, ModuleSpec, SourceFileLoader
 from importlib.util import module_from_spec, spec_from_loader
 from pathlib import Path
@@ -36,6 +37,16 @@ def package_in(folder: Path) -> Path:
     else:
         cause = f"has no package {PACKAGE}"
     raise click.ClickException(f"{folder} {cause}; write a new copy with: hammer2-cluster harness plain FOLDER")
+
+
+def require_functions(package: Path, names: Iterable[str]) -> None:
+    """Raise Unfit unless the imported copy has these functions, each of which is named with its module."""
+    for module, _, name in (each.partition(".") for each in names):
+        if not hasattr(import_module(f"{PACKAGE}.{module}"), name):
+            advice = (
+                "if the copy is from an earlier release, write a new one with: hammer2-cluster harness plain FOLDER"
+            )
+            raise Unfit(package / f"{module}.py", 1, f"the function {name} is missing; {advice}")
 
 
 def how_to_run_on(folder: Path) -> str:

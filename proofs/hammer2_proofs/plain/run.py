@@ -15,6 +15,7 @@ import click
 from hammer2_proofs.engines.interpreter.circuit import Undecided, scope
 from hammer2_proofs.engines.interpreter.limits import Refused
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.plain.copies import require_functions
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Answer, Goal, Kind
 from hammer2_proofs.plain.sequences import steps
@@ -78,6 +79,7 @@ class Proof:
         with self._original.imported():
             pass
         with self._port.imported():
+            require_functions(self._port.package, steps.OPERATIONS)
             self._operations = {name: self._port.function(name) for name in steps.OPERATIONS}
 
     def run(self, slots: int, announce: Callable[[str], object] = lambda _: None) -> ExitStatus:

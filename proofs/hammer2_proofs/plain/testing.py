@@ -20,7 +20,7 @@ from unittest.mock import patch
 import click
 
 from hammer2_cluster.core.program import from_here, pasted
-from hammer2_proofs.plain.copies import Unfit, how_to_run_on, importing, package_in
+from hammer2_proofs.plain.copies import Unfit, how_to_run_on, importing, package_in, require_functions
 from hammer2_proofs.support.broken_rule import BROKEN_RULE, first_frames, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.isolation import Died, in_subprocess
@@ -130,6 +130,9 @@ def _checks(request: Request) -> Iterator[list[Callable[[], str]]]:
     """Import the copy, and yield the checks of one part."""
     no_files = {"HYPOTHESIS_STORAGE_DIRECTORY": os.devnull}
     with patch.dict(os.environ, no_files), importing(package_in(request.folder)):
+        from hammer2_proofs.plain.sequences.steps import OPERATIONS
+
+        require_functions(package_in(request.folder), OPERATIONS)
         if request.only in WITH_CALLERS:
             with (_checks_of_threads if request.only == "threads" else _checks_of_the_tree)(request) as checks:
                 yield checks

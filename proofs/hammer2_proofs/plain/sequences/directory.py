@@ -55,6 +55,7 @@ def peek(client: Client, key_beg: int, key_end: int) -> None:
     found, key_next = lookups.lookup(client.nodes, client.directory, 0, key_beg, key_end, Lookup.NOLOCK)
     require_answer(client, found, key_next, key_beg, key_end)
     if found is not None:
+        require_access(client, found, client.unlisted, "a search")
         locking.drop(client.nodes, found)
     if client.directory.error:
         unlock_all(client)
@@ -63,12 +64,13 @@ def peek(client: Client, key_beg: int, key_end: int) -> None:
 def require_answer(client: Client, found: Any, key_next: int, key_beg: int, key_end: int) -> int | None:
     """Check the result of a search, and return the place that it has found."""
     client.note_faults()
-    require_access(client, client.directory, client.unlisted, "a search")
+    if found is None or not client.nodes.having(Fault.DISCONNECT):  # otherwise the file's own vote decides
+        require_access(client, client.directory, client.unlisted, "a search")
     place: int | None = client.nodes.first_place(client.expected, client.number, key_beg, key_end)
     if found is None:
         assert client.directory.error or place is None, "a search must not skip an entry"
         return None
-    assert not client.directory.error, "a search without a quorum must find nothing"
+    assert not client.directory.error, "a refused search must find nothing"
     assert place is not None, "a search must not find an entry that does not stand"
     key = client.nodes.places[place].key
     assert found.error or accessors.bref(found).key == key, "a search must find the first entry"
