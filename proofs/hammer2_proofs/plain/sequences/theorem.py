@@ -4,21 +4,24 @@
   So a deleted entry never returns, and a moved one has exactly one name.
 - **A restart keeps whatever a successful flush has stored.** It shows all directories as that flush left them, or as a
   later flush did.
-- **A call succeeds exactly if a quorum is sound.** Under a lock, only the masters that it could read count.
+- **A call succeeds exactly if a quorum is sound.** Under a lock, only the masters that it could read count, and an
+  insertion needs those that have room.
 - The port marks exactly the nodes that are not sound, and leaves no lock and no reference over.
 
 A create or a move *stands* exactly if it succeeds. Any other write also stands if it is refused but has reached a sound
 master. All nodes are *sound* at the start:
 
-    | a node stops being sound when                              | it is sound again after                       |
-    |------------------------------------------------------------|-----------------------------------------------|
-    | it disconnects                                             | its resync, or                                |
-    | a write, a flush, a remount or an undo fails on it         | a mount in which it is a newest master, and   |
-    | a write stands that it has missed; a slave misses them all | stores the new epoch                          |
-    | a mount begins                                             |                                               |
+    event                                                     afterwards, the node is
+    -------------------------------------------------------   ------------------------------------------------------
+    it disconnects                                            not sound
+    a write, a flush, a remount or an undo fails on it        not sound
+    a write stands that it has missed, as a slave always has  not sound
+    a read or a copy fails on it, or it has no room           as before, unless it misses a write for that reason
+    its resync succeeds                                       sound
+    the client mounts                                         sound only if it is a newest voter, and stores the epoch
 
-A failed read, a failed copy and a lack of room change nothing by themselves. In two cases the port may choose: for a
-node that took no part in a refused insertion, and for one that disconnects during a mount.
+In two cases the port may choose: for a node that took no part in a refused insertion, and for one that disconnects
+during a mount.
 
 This file has what the client may expect. directory.py has the searches and writes, and recovery.py the flush, the
 resync and the mount. They read only the port's results, its marks, and the calls that reach the chain layer, which
