@@ -11,7 +11,6 @@ from hammer2_oracle.selfcheck.verify.steps import ORIGINAL_RECORDINGS
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
 from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes import properties as votes_properties
 from hammer2_spec.upstream.vote.findings import property_table
 
@@ -47,16 +46,6 @@ and has no error. A soft member or a super-root *decides alone*. The definitions
 
 | name | property | operations |
 |---|---|---|"""
-MARKS_HEAD: Final = """
-## The marks
-
-z3 proves these of `repaired`, by induction over the events of [a model](../explanation/votes.md#the-marks) with up to
-eight nodes. `hammer2-cluster prove NAME` proves one. The first two are the invariant, and the
-proof of each property assumes both before the event. The definitions are in
-[marks.py](../../spec/hammer2_spec/original/votes/marks.py).
-
-| name | property | events |
-|---|---|---|"""
 WORDS: Final = {"holds": "proved", "refuted": "**refuted**", "undecided": "undecided"}
 
 
@@ -77,10 +66,6 @@ def page() -> str:
     for each in votes_properties.PROPERTIES:
         operations = "all" if each.operations == (*votes_properties.OPERATIONS,) else ", ".join(each.operations)
         lines.append(f"| `{each.holds.__name__}` | {each.sentence} | {operations} |")
-    lines.append(MARKS_HEAD)
-    for holds, kinds in marks.PROPERTIES:
-        events = "all" if kinds == (*marks.Kind,) else ", ".join(map(marks.name_of, kinds))
-        lines.append(f"| `{holds.__name__}` | {holds.__doc__} | {events} |")
     return "\n".join(lines) + "\n"
 
 

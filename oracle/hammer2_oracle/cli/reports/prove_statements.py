@@ -10,14 +10,12 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.terminal.words import listed
 from hammer2_proofs.original.votes import lemmas
-from hammer2_proofs.original.votes.mark_proofs import ONLY_MODELLED
 from hammer2_proofs.original.votes.obligations import ONLY_TESTED
 from hammer2_proofs.replication.protocol import induction as protocol
 from hammer2_proofs.upstream.vote import evaluation
 from hammer2_proofs.upstream.vote.obligations import COUNTING, NEVER_RAISES
 from hammer2_spec.original.decision import master_count
 from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of, sentence_of
-from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes import properties as of_operations
 from hammer2_spec.replication.protocol.inductive import CONSEQUENCES
 from hammer2_spec.transition_system import name_in_words
@@ -53,11 +51,6 @@ FAMILIES: Final = {
         "These results are about short models of the operations, which call the real voting code, and assume lemmas "
         "that are proved separately. That the real operations follow these models is only tested, by `verify votes`. "
         f"So are the parts that the models lack: {ONLY_TESTED}.",
-    ),
-    "node-marks": Family(
-        f"How the nodes that lack a write are marked, on up to {MAXCLUSTER} nodes, with --semantics {{}}",
-        "Each result assumes that the unmarked nodes were alike and up to date before the event. The function that "
-        f"picks the nodes to mark, to_mark, is the real code. The proof uses only a model of {ONLY_MODELLED}.",
     ),
     "protocol": Family(
         f"The store's protocol, modelled with {protocol.MASTERS} masters, {protocol.CLIENTS} clients and no lost disk",
@@ -105,7 +98,7 @@ class Statement(NamedTuple):
     size: str = ""
     """A number of nodes, or ``any``."""
     occasion: str = ""
-    """An operation or event."""
+    """An operation."""
     is_lemma: bool = False
 
 
@@ -124,7 +117,7 @@ def _sentences() -> Iterator[tuple[str, str]]:
     for prop in (*PROPERTIES, *master_count.INTERSECTION):
         hypothesis = hypothesis_of(prop)
         yield prop.name, f"{prop.sentence} Assumption: {hypothesis}" if hypothesis else prop.sentence
-    for each in (*of_operations.PROPERTIES, *marks.PROPERTIES, *lemmas.LEMMAS):
+    for each in (*of_operations.PROPERTIES, *lemmas.LEMMAS):
         yield each.holds.__name__, sentence_of(each.holds)
 
 
@@ -167,7 +160,7 @@ _FORMS: Final = (
     _Form(rf"(?:properties|master-count): {_WHAT}, \S+: {_SIZE}", "{}", _OF_THE_ORIGINAL),
     _Form(rf"properties: {_WHAT}, \S+(?=: )", "{}", _OF_THE_ORIGINAL),
     _Form(rf"operation-votes: lemma: {_WHAT}(?:, {_SIZE})?", "{}", _OF_THE_ORIGINAL, is_lemma=True),
-    _Form(rf"(?:operation-votes|node-marks): (?P<occasion>[\w ,]+): {_WHAT}", "{}", _OF_THE_ORIGINAL),
+    _Form(rf"operation-votes: (?P<occasion>[\w ,]+): {_WHAT}", "{}", _OF_THE_ORIGINAL),
     _Form(r"protocol: so that (?P<what>.*)", "The invariants imply this: {}", _OF_THE_PROTOCOL),
     _Form(r"protocol", "The invariants about the status of each node hold at the start, and after every step."),
     _Form(rf"check: {_WHAT}, {_SIZE}", "{}", _OF_CHECK),

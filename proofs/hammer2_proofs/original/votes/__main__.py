@@ -1,7 +1,6 @@
-"""Prove the votes, the focus and the marks of the repaired operations for 1 to 8 members, and test their outlines.
+"""Prove the votes and the focus of the repaired operations for 1 to 8 members, and test their outlines and marks.
 
-The first failure ends the run. `hammer2-cluster prove operation-votes node-marks` lists and selects the single
-obligations.
+The first failure ends the run. `hammer2-cluster prove operation-votes` lists and selects the single obligations.
 """
 
 import sys
@@ -13,7 +12,6 @@ import click
 from hammer2_cluster.core.program import pasted, python, quoted
 from hammer2_proofs.engines.mutation.runner import cpu_seconds
 from hammer2_proofs.engines.smt.obligations import Status, discharge
-from hammer2_proofs.original.votes import mark_proofs
 from hammer2_proofs.original.votes.comparison import RUNS, first_failure
 from hammer2_proofs.original.votes.obligations import FAMILY, ONLY_TESTED, obligations
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
@@ -21,7 +19,6 @@ from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.votes import marks
 from hammer2_spec.original.votes.properties import PROPERTIES
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -44,14 +41,10 @@ def compare(runs: int, seed: int) -> ExitStatus:
 
 
 def prove_group(group: str) -> int:
-    """Discharge the obligations of the marks, the lemmas or one operation, and count them. Raises NotPassed."""
+    """Discharge the obligations of the lemmas or of one operation, and count them. Raises NotPassed."""
     print(f"votes: proving {'the lemmas that the properties rest on' if group == 'lemma' else group}")
-    if group == mark_proofs.FAMILY:
-        family, asked = group, mark_proofs.obligations()
-    else:
-        family, asked = FAMILY, obligations(lambda name: _group_of(name) == group)
     count = 0
-    for obligation in asked:
+    for obligation in obligations(lambda name: _group_of(name) == group):
         result = discharge(obligation, timeout=QUERY_SECONDS)
         if result.status is not Status.PROVED:
             verdict = f"{result.status.value}: {result.name}"
@@ -62,7 +55,7 @@ def prove_group(group: str) -> int:
             raise NotPassed(
                 f"{BROKEN_RULE * (result.status is Status.REFUTED)}{result.detail}\n"
                 f"votes: {verdict}\n"
-                f"Reproduce with: {pasted('prove', f'{family}: {result.name}')}",
+                f"Reproduce with: {pasted('prove', f'{FAMILY}: {result.name}')}",
                 ExitStatus.UNDECIDED if result.status is Status.UNDECIDED else ExitStatus.DIFFER,
             )
         count += 1
@@ -82,7 +75,7 @@ def _groups() -> list[str]:
         return False
 
     next(obligations(note), None)
-    return [*groups, mark_proofs.FAMILY]
+    return [*groups]
 
 
 def prove(proved: Counter[str]) -> ExitStatus:
@@ -100,16 +93,14 @@ def _report(proved: Counter[str], runs: int, seed: int) -> None:
     """Print what a pass has shown."""
     lemmas = proved.pop("lemma")
     print(*(f"{count:3} proved of {group}" for group, count in proved.items()), sep="\n")
-    print(f"Only modelled in {mark_proofs.FAMILY}: {mark_proofs.ONLY_MODELLED}")
     print(
-        "Tested, not proved: the operations do as their outlines and that model do "
+        "Tested, not proved: the operations do as their outlines and the model of the marks do "
         f"({counted(runs, 'run')}, seed {seed})"
     )
     print(f"Only tested, because the outlines lack them: {ONLY_TESTED}")
     print(
-        f"votes: {len(PROPERTIES)} properties of the outlines and "
-        f"{len(marks.PROPERTIES)} of a model of the marks proved for 1 to {MAXCLUSTER} members "
-        f"({proved.total()} obligations, {lemmas} lemmas); outlines and model tested in {counted(runs, 'run')}; "
+        f"votes: {len(PROPERTIES)} properties of the outlines proved for 1 to {MAXCLUSTER} members "
+        f"({proved.total()} obligations, {lemmas} lemmas); outlines and marks tested in {counted(runs, 'run')}; "
         f"{cpu_seconds():.0f} CPU-seconds"
     )
 

@@ -26,7 +26,7 @@ RUNS = 2_000
 OPERATION_OF = {call: name for name, calls in OPERATIONS.items() for call in calls}
 OUTLINE = "The operation has the result of its outline, which is its order of calls in the proof (votes/outlines.py)."
 ARGUMENTS = "The operation calls each decision with arguments that its outline passes too (votes/outlines.py)."
-MARKS = "The operation leaves the marks that the model of their proof leaves (votes/mark_model.py)."
+MARKS = "The operation leaves the marks that their model leaves (votes/mark_model.py)."
 NO_EXCEPTION = "The real operation raises no exception."
 
 

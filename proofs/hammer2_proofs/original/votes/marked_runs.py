@@ -10,8 +10,6 @@ from hammer2_proofs.original.votes import mark_model, outlines
 from hammer2_proofs.original.votes.outlines import STEPS, PendingWrite
 from hammer2_spec.original.decision.configuration import ABSENT, Slot
 from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.original.votes import marks
-from hammer2_spec.original.votes.marks import Event, Kind, State
 from hammer2_spec.original.votes.situation import Call, End, Member, Node, Result, Situation
 from hammer2_spec.original.votes.terms import ALONE, REPLICAS, SEARCHES, SOFT, given_slots, is_asked, tid_of_the_focus
 from hammer2_spec.vocabulary import CLUSTER_RDOK, Error, PfsType
@@ -188,21 +186,18 @@ def with_other_arguments(s: Situation, marked: set[int]) -> tuple[str, ...]:
 def modelled_marks(s: Situation, marked: set[int], outlined: Result, disconnected: set[int]) -> set[int] | None:
     """Return the marks that the model leaves after the outline's write, or None if it rules that write out."""
     expected = marked.copy()
-    alike, turns = (0,) * len(s.nodes), tuple(range(len(s.nodes)))
     for nodes in _groups(s):
-        failure = Event(Kind.DISCONNECT_OR_FAILED_FLUSH, disconnected & nodes, set(), set(), set(), alike, alike, 0)
-        state = mark_model.after(State(nodes, marked & nodes, set(), alike, nodes), failure)
-        if s.call in MARKING:
-            whole, damaged, late = (nodes & each for each in _effects(s, marked, disconnected))
-            write = Event(Kind.REFUSED_WRITE, nodes, whole, damaged, late, turns, alike, 0)
-            if outlined.end == End.SERVED and outlined.focus in nodes:
-                write = write._replace(kind=Kind.ACCEPTED_WRITE)
-            elif outlined.end != End.SERVED and s.call in CREATIONS:  # a scripted node can always undo it
-                write = write._replace(kind=Kind.UNDONE_CREATE, whole=set())
-            if not marks.is_possible(state, write):
-                return None
-            state = mark_model.after(state, write)
-        expected |= state.marked | state.marking
+        expected |= disconnected & nodes
+        if s.call not in MARKING:
+            continue
+        whole, damaged, late = (nodes & each for each in _effects(s, marked, disconnected))
+        write = mark_model.Write(nodes, expected & nodes, whole, damaged, tuple(sorted(late)))
+        if outlined.end != End.SERVED and s.call in CREATIONS:  # a scripted node can always undo it
+            expected |= mark_model.marks_after_undoing(write)
+        elif mark_model.is_possible(write, is_accepted=outlined.end == End.SERVED and outlined.focus in nodes):
+            expected |= mark_model.marks_in_the_end(write)
+        else:
+            return None
     return expected
 
 
