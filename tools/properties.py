@@ -40,8 +40,8 @@ OPERATIONS_HEAD: Final = """
 z3 proves each of these of the repaired operations, for one to eight members. `hammer2-cluster prove NAME` proves one.
 [The votes of the operations](../explanation/votes.md) explains the proof, and names the part that is only tested.
 
-The *given* cluster is the operation's argument, or the parent of a search or creation. A *sound* member has answered,
-and has no error. A soft member or a super-root *decides alone*. The definitions are in
+The *given* cluster is the operation's argument, or the parent of a search or creation. An *error-free* member has
+answered, and has no error. A soft member or a super-root *decides alone*. The definitions are in
 [properties.py](../../spec/hammer2_spec/original/votes/properties.py).
 
 | name | property | operations |

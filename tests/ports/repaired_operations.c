@@ -114,7 +114,7 @@ static int error_of(const hammer2_cluster_t *cluster, int slot) {
     return error;
 }
 
-static slots_t sound_members(const hammer2_cluster_t *cluster) {
+static slots_t error_free_members(const hammer2_cluster_t *cluster) {
     slots_t slots = 0;
 
     FOR_EACH_SLOT(slot, members(cluster)) {
@@ -217,11 +217,11 @@ static slots_t winners(int focus, const hammer2_cluster_t *answers, slots_t vote
     return contains(voters, focus) ? agreeing_with(focus, answers, voters, agree) : 0;
 }
 
-/* F02, F03: return the sound members that have the version of a quorum, or need no quorum. */
+/* F02, F03: return the error-free members that have the version of a quorum, or need no quorum. */
 static slots_t trusted(const hammer2_cluster_t *cluster) {
     slots_t voters = 0, independent = 0;
 
-    FOR_EACH_SLOT(slot, sound_members(cluster)) {
+    FOR_EACH_SLOT(slot, error_free_members(cluster)) {
         if (decides_alone(cluster, slot))
             independent |= only(slot);
         else if (access_of(cluster, slot))
@@ -353,7 +353,7 @@ hammer2_media_data_t *hammer2_cluster_wdata(hammer2_cluster_t *cluster) {
 }
 
 int hammer2_cluster_need_resize(hammer2_cluster_t *cluster, int bytes) {
-    FOR_EACH_SLOT(slot, sound_members(cluster)) {
+    FOR_EACH_SLOT(slot, error_free_members(cluster)) {
         if (member(cluster, slot)->bytes != (uint32_t)bytes)
             return 1;
     }
@@ -363,26 +363,26 @@ int hammer2_cluster_need_resize(hammer2_cluster_t *cluster, int bytes) {
 int hammer2_cluster_isunlinked(hammer2_cluster_t *cluster) {
     uint32_t flags = 0;
 
-    FOR_EACH_SLOT(slot, sound_members(cluster)) {
+    FOR_EACH_SLOT(slot, error_free_members(cluster)) {
         flags |= member(cluster, slot)->flags;
     }
     return flags & HAMMER2_CHAIN_UNLINKED;
 }
 
 void hammer2_cluster_set_chainflags(hammer2_cluster_t *cluster, uint32_t flags) {
-    FOR_EACH_SLOT(slot, sound_members(cluster)) {
+    FOR_EACH_SLOT(slot, error_free_members(cluster)) {
         atomic_set_int(&member(cluster, slot)->flags, flags);
     }
 }
 
 void hammer2_cluster_clr_chainflags(hammer2_cluster_t *cluster, uint32_t flags) {
-    FOR_EACH_SLOT(slot, sound_members(cluster)) {
+    FOR_EACH_SLOT(slot, error_free_members(cluster)) {
         atomic_clear_int(&member(cluster, slot)->flags, flags);
     }
 }
 
 void hammer2_cluster_setflush(hammer2_trans_t *trans, hammer2_cluster_t *cluster) {
-    FOR_EACH_SLOT(slot, sound_members(cluster)) {
+    FOR_EACH_SLOT(slot, error_free_members(cluster)) {
         hammer2_chain_setflush(trans, member(cluster, slot));
     }
 }
@@ -748,7 +748,7 @@ static hammer2_chain_t *lock_parent_and_child(hammer2_chain_t *above, hammer2_ch
 
 /* F38: remove the nodes that have the child in another directory. Return whether any directory has won. */
 static bool vote_on_the_directory(hammer2_cluster_t *cparent, hammer2_cluster_t *cluster) {
-    slots_t voters = sound_members(cparent);
+    slots_t voters = error_free_members(cparent);
 
     if (!contains(voters, focus_slot(cluster))) /* F51: another soft master can decide */
         resolve_preferring(cluster, first_slot(voters & trusted(cluster) & soft_masters(cluster)));
@@ -827,7 +827,7 @@ static hammer2_key_t least_key(const hammer2_key_t *keys, slots_t slots) {
 static hammer2_cluster_t *vote_on_the_element(hammer2_cluster_t *cparent, hammer2_cluster_t *cluster, slots_t asked,
                                               const hammer2_key_t *next_keys, hammer2_key_t *key_next) {
     int focus = focus_slot(cparent);
-    slots_t unreadable = asked & ~sound_members(cparent); /* F33, F51: these nodes abstain */
+    slots_t unreadable = asked & ~error_free_members(cparent); /* F33, F51: these nodes abstain */
 
     if (unreadable)
         vote_again(cparent); /* F51: another soft master can decide */

@@ -95,17 +95,17 @@ def test_bug_that_needs_an_empty_prior_focus_is_found() -> None:
 
 @pytest.mark.slow
 def test_most_random_clusters_have_a_pfs_and_most_members_no_error() -> None:
-    have_pfs, are_sound = Counter[bool](), Counter[bool]()
+    have_pfs, are_error_free = Counter[bool](), Counter[bool]()
 
     @settings(FEW, max_examples=400, phases=[Phase.generate])
     @given(configurations())
     def count(configuration: Configuration) -> None:
         have_pfs[configuration.pfs_nmasters is not None] += 1
-        are_sound.update(slot.error == 0 for slot in configuration.slots if slot.present)
+        are_error_free.update(slot.error == 0 for slot in configuration.slots if slot.present)
 
     count()
     assert have_pfs[True] > 3 * have_pfs[False] > 0
-    assert are_sound[True] > are_sound[False] > 0
+    assert are_error_free[True] > are_error_free[False] > 0
 
 
 @pytest.mark.slow

@@ -49,7 +49,7 @@ class _Buffer:
     data: bytearray
     seen: bytes
     """The data after the last step."""
-    sound: bytes
+    last_valid: bytes
     """The last data without a forbidden edit."""
     bref: Blockref
     """The blockref after the last step."""
@@ -79,7 +79,7 @@ class _Buffer:
     def remember(self) -> None:
         self.seen = bytes(self.data)
         if not self.forbidden:
-            self.sound = self.seen
+            self.last_valid = self.seen
 
     def missing_in(self, data: bytes | bytearray) -> dict[int, _Byte]:
         """Return the open bytes that a block lacks, without those that a resize has cut off."""
@@ -169,7 +169,7 @@ class Edits:
             old = buffer.open.pop(offset, byte).old
             if old != byte.new or _is_copied(buffer, offset, copies):
                 buffer.open[offset] = _Byte(old, byte.new)
-        buffer.forbidden = forbidden_edit(buffer.stored, buffer.sound, buffer.data, nodes=len(self._engine.disks))
+        buffer.forbidden = forbidden_edit(buffer.stored, buffer.last_valid, buffer.data, nodes=len(self._engine.disks))
         buffer.remember()
 
     def _notice_blockrefs(self, edited: list[_Buffer]) -> None:
@@ -288,14 +288,14 @@ class Edits:
         """Take back the edits of a lock that commits nothing. Other locks may share the data."""
         for buffer in self._buffers:
             if buffer.forbidden:
-                buffer.data[:] = buffer.sound
+                buffer.data[:] = buffer.last_valid
             for offset, byte in buffer.open.items():
                 if offset < len(buffer.data):
                     buffer.data[offset] = byte.old
 
     # ---- the checks, which raise ViolationError
 
-    def require_sound_blocks(self, *, uses_tables: bool = True) -> None:
+    def require_valid_blocks(self, *, uses_tables: bool = True) -> None:
         """Refuse a forbidden edit. While no table is used, a modified inode may be halfway to or from embedded data."""
         if self._with_edited_bref is not None:
             raise self._with_edited_bref.violation(
@@ -303,7 +303,7 @@ class Edits:
             )
         for buffer in self._buffers:
             if buffer.forbidden:
-                may_be_halfway = buffer.chain.flags & ChainFlag.MODIFIED and len(buffer.data) == len(buffer.sound)
+                may_be_halfway = buffer.chain.flags & ChainFlag.MODIFIED and len(buffer.data) == len(buffer.last_valid)
                 if uses_tables or not may_be_halfway:
                     raise buffer.violation(buffer.forbidden)
             if uses_tables and _hides_changes(buffer.stored):

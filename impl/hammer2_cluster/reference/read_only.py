@@ -21,8 +21,8 @@ from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, Lookup, PfsType
 
 def retained_in(cluster: Cluster) -> int | None:
     """Return the complete member of a narrowed cluster, unless it has failed."""
-    sound = (node for node, chain in cluster.members() if not chain.error)
-    return next((node for node in sound if type_of(cluster, node) != PfsType.CACHE), None)
+    error_free = (node for node, chain in cluster.members() if not chain.error)
+    return next((node for node in error_free if type_of(cluster, node) != PfsType.CACHE), None)
 
 
 class ReadOnlyTransaction(Transaction):

@@ -24,13 +24,13 @@ def check_target(engine: SteppedEngine, operation: str, arguments: Mapping[str, 
         if isinstance(argument, Cluster) and is_in_a_wrong_slot(argument):
             raise ValueError(f"{operation} cannot reach a chain that from_chain has put into the slot of another node")
     if operation == "snapshot":
-        for chain in _sound_members(arguments["ocluster"]):
+        for chain in _error_free_members(arguments["ocluster"]):
             _check_source(engine, chain)
     if operation in ("delete", "resize", "modify", "modify_ip", "setmethod_check"):
-        for chain in map(at_its_node, _sound_members(arguments["cluster"])):
+        for chain in map(at_its_node, _error_free_members(arguments["cluster"])):
             _check_written(engine, operation, chain)
     if operation in ("delete", "resize") and arguments["on"].semantics.believed_writes:  # the original only warns
-        _check_parent(operation, _sound_members(arguments["cparent"]), _sound_members(arguments["cluster"]))
+        _check_parent(operation, _error_free_members(arguments["cparent"]), _error_free_members(arguments["cluster"]))
 
 
 def is_in_a_wrong_slot(cluster: Cluster) -> bool:
@@ -38,7 +38,7 @@ def is_in_a_wrong_slot(cluster: Cluster) -> bool:
     return cluster.pmp is not None and any(chain.hmp != slot for slot, chain in cluster.members())
 
 
-def _sound_members(cluster: Cluster | None) -> list[Chain]:
+def _error_free_members(cluster: Cluster | None) -> list[Chain]:
     return [] if cluster is None else [chain for _, chain in cluster.members() if not chain.error]
 
 
@@ -92,7 +92,7 @@ def check_key_is_free(engine: SteppedEngine, operation: str, arguments: Mapping[
     """Raise ValueError if a call would attach an element at a key that is taken or reserved."""
     if operation not in ("create", "rename"):
         return
-    attached = _sound_members(arguments["supplied" if operation == "create" else "cluster"])
+    attached = _error_free_members(arguments["supplied" if operation == "create" else "cluster"])
     if operation == "create":
         new = Range(arguments["key"], arguments["keybits"])
     elif arguments["key"] is not None:
@@ -106,7 +106,7 @@ def check_key_is_free(engine: SteppedEngine, operation: str, arguments: Mapping[
             raise ValueError(f"{operation} cannot attach an element that is deleted permanently")
         if chain.bref.type == BrefType.INDIRECT and new != (chain.bref.key, chain.bref.keybits):
             raise ValueError(f"{operation} cannot give a block table other keys, because its entries keep theirs")
-    for parent in _sound_members(arguments["cparent"])[:1]:  # all have the same elements
+    for parent in _error_free_members(arguments["cparent"])[:1]:  # all have the same elements
         if parent.flags & ChainFlag.DESTROY:
             raise ValueError("cparent is deleted permanently")
         directory = own(inode_of(at_its_node(parent)))

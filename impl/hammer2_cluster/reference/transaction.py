@@ -99,7 +99,7 @@ class Transaction:
         """Run a command under the lock, and return its result. Its error ends the transaction, and is raised."""
 
         async def checked() -> Result:
-            self.edits.require_sound_blocks(uses_tables=uses_tables)
+            self.edits.require_valid_blocks(uses_tables=uses_tables)
             return await command()
 
         self.engine.require_no_step()

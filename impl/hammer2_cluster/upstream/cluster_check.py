@@ -7,13 +7,13 @@ to 0; ``elect`` and ``move_focus`` compute the result of those rounds directly. 
 from hammer2_spec.upstream.vote.calls import NO_CHAIN, Call, Chain, Result, Slot
 from hammer2_spec.upstream.vote.check import (
     count,
+    error_free,
     failed,
     finished,
     holds,
     masters,
     pending,
     same_version,
-    sound,
     voters,
     votes_of,
 )
@@ -102,7 +102,9 @@ def vote_on_end(call: Call, quorum: int, root_error: int, repairs: Repairs) -> t
 def may_vote(call: Call, slot: Slot, repairs: Repairs) -> bool:
     """Test whether a voter's chain takes part in the vote."""
     return (
-        holds(call, slot) and (repairs.top_tid or slot.chain.tid != TOP) and (not repairs.sound_copies or sound(slot))
+        holds(call, slot)
+        and (repairs.top_tid or slot.chain.tid != TOP)
+        and (not repairs.sound_copies or error_free(slot))
     )
 
 
@@ -158,7 +160,7 @@ def refuse(call: Call, quorum: int, error: int, repairs: Repairs) -> tuple[int, 
     if votes_of(call, tuple(holds(call, s) or (repairs.failed_masters and failed(s)) for s in call.slots)) < needed:
         return ESRCH, error
     for slot in call.slots:
-        if repairs.sound_copies and slot.type in VOTERS and holds(call, slot) and not sound(slot):
+        if repairs.sound_copies and slot.type in VOTERS and holds(call, slot) and not error_free(slot):
             return (EIO, EIO) if slot.error == 0 else (slot.error, slot.error)
     if votes_of(call, tuple(holds(call, s) for s in call.slots)) < quorum:
         return EIO, EIO
@@ -184,7 +186,7 @@ def accept(call: Call, winner: Chain, votes: int, focus: int, repairs: Repairs) 
             flags |= HARD if slot.type == SUPROOT else RDSOFT | WRSOFT if slot.type == SOFT_MASTER else RDSOFT
         marks = slot.flags & ~FEMOD | INVALID
         has_key = holds(call, slot) if repairs.wildcard_match else chain.key == call.key
-        if has_key and agree(chain, winner, repairs) and (not repairs.sound_copies or sound(slot)):
+        if has_key and agree(chain, winner, repairs) and (not repairs.sound_copies or error_free(slot)):
             if error == 0:
                 error = slot.error
             flags |= HARD if slot.type in VOTERS else RDHARD if slot.type == SLAVE else 0

@@ -24,7 +24,7 @@ holds(hammer2_chain_t *chain, hammer2_key_t key)
 
 /* sound_copies: a copy with an error neither votes nor becomes valid. */
 static int
-is_sound_copy(hammer2_cluster_t *cluster, int i, hammer2_key_t key)
+is_error_free_copy(hammer2_cluster_t *cluster, int i, hammer2_key_t key)
 {
 	hammer2_chain_t *chain = cluster->array[i].chain;
 
@@ -84,7 +84,7 @@ hammer2_cluster_check(hammer2_cluster_t *cluster, hammer2_key_t key, int flags)
 		voters++;
 		if (holds(chain, key)) {
 			holders++;
-			if (damage == 0 && !is_sound_copy(cluster, i, key))
+			if (damage == 0 && !is_error_free_copy(cluster, i, key))
 				damage = error ? error : HAMMER2_ERROR_EIO;
 		} else if (chain != NULL) {
 			continue;
@@ -113,12 +113,12 @@ hammer2_cluster_check(hammer2_cluster_t *cluster, hammer2_key_t key, int flags)
 
 	/* top_tid: every version is counted, without a limit on its tid. At most one has a quorum. */
 	for (i = 0; i < cluster->nchains; i++) {
-		if (!is_voter(pmp->pfs_types[i]) || !is_sound_copy(cluster, i, key))
+		if (!is_voter(pmp->pfs_types[i]) || !is_error_free_copy(cluster, i, key))
 			continue;
 		chain = cluster->array[i].chain;
 		support = 0;
 		for (j = 0; j < cluster->nchains; j++)
-			support += is_voter(pmp->pfs_types[j]) && is_sound_copy(cluster, j, key) &&
+			support += is_voter(pmp->pfs_types[j]) && is_error_free_copy(cluster, j, key) &&
 			    same_version(cluster->array[j].chain, chain);
 		if (support >= quorum) {
 			votes = support;
@@ -143,12 +143,12 @@ hammer2_cluster_check(hammer2_cluster_t *cluster, hammer2_key_t key, int flags)
 		return (cluster->error);
 	}
 
-	/* Trust the sound copies of the winning version. */
+	/* Trust the error-free copies of the winning version. */
 	for (i = 0; i < cluster->nchains; i++) {
 		type = pmp->pfs_types[i];
 		if (type == HAMMER2_PFSTYPE_SLAVE)
 			granted &= ~HAMMER2_CLUSTER_NOSOFT;
-		if (!is_sound_copy(cluster, i, key) || !same_version(cluster->array[i].chain, winner)) {
+		if (!is_error_free_copy(cluster, i, key) || !same_version(cluster->array[i].chain, winner)) {
 			if (type == HAMMER2_PFSTYPE_SLAVE)
 				granted &= ~HAMMER2_CLUSTER_SSYNCED;
 		} else if (is_voter(type) || type == HAMMER2_PFSTYPE_SOFT_MASTER) {

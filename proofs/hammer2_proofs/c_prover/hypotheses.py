@@ -45,8 +45,8 @@ def has_a_writable_slot(_call: Call, result: Result) -> bool:
     return result.code is not None and any(flags & FEMOD != 0 for flags in result.slot_flags)
 
 
-def has_a_sound_quorum(call: Call, result: Result) -> bool:
-    """A quorum has sound, equal copies."""
+def has_an_error_free_quorum(call: Call, result: Result) -> bool:
+    """A quorum has error-free, equal copies."""
     return not a_sound_quorum_succeeds(call, result._replace(code=EIO))
 
 
@@ -100,7 +100,7 @@ HYPOTHESES: Final[Mapping[object, Callable[[Call, Result], bool]]] = {
     check.valid_slots_are_current: validates_a_slot,
     check.synced_means_valid: is_synced,
     check.only_valid_slots_are_writable: has_a_writable_slot,
-    check.a_sound_quorum_succeeds: has_a_sound_quorum,
+    check.a_sound_quorum_succeeds: has_an_error_free_quorum,
     check.a_finished_quorum_ends_the_scan: has_a_finished_quorum,
     check.a_skipped_key_has_no_quorum: skips,
     check.a_conflict_is_final: reports_a_conflict,

@@ -7,7 +7,7 @@ model may be spurious: then z3 supplies the law of arithmetic that it breaks, an
 The number of masters is the one input that ports compute with. It has few values, so each term over it is tabulated,
 and a comparison of such terms is reduced to comparisons of the input with constants.
 
-Soundness rests on one invariant: any values of the query's variables that meet the hypotheses give a model of the
+Correctness rests on one invariant: any values of the query's variables that meet the hypotheses give a model of the
 circuit, in which each input has the truth of its meaning. So every law must follow from arithmetic and the hypotheses.
 A missing law, a term that is not expanded or a poor sample only costs time, because each model is checked against the
 original query before it is returned.

@@ -15,7 +15,7 @@ header, so a port that defines a name in ``USED_BY_THE_SYSTEM`` is refused.
 4. No system header defines a name that the port declares after it in the ordinary way.
 5. The types and macros that the prelude supplies depend on no names but those in ``USED_BY_THE_SYSTEM``.
 
-Each pattern says in which direction an error would be unsound. A test checks the examples.
+Each pattern says in which direction an error would allow a false proof. A test checks the examples.
 """
 
 import re

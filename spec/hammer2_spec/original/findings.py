@@ -638,7 +638,7 @@ FINDINGS: dict[str, Finding] = {
         claims=("C02", "C62"),
         story=(
             "next asks only the members that hold the present element. If two of three masters each have a different "
-            "bad indirect block, every key has a sound majority, but every scan ends with INCOMPLETE."
+            "bad indirect block, every key has an error-free majority, but every scan ends with INCOMPLETE."
         ),
         mended=(
             "next looks up the following key on each readable member that holds no element. A single search that "

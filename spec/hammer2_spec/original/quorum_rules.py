@@ -12,13 +12,13 @@ from hammer2_spec.original.cluster_rules import (
     ChainView,
     ClusterView,
     RunnerView,
+    error_free_members,
     focus_of,
     is_damaged,
     marked_slots,
     members_of,
     own_error,
     owner_of,
-    sound_members,
 )
 from hammer2_spec.original.decision import properties
 from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
@@ -80,7 +80,7 @@ def access_follows_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
 
 
 def hard_access_has_a_quorum_at_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
-    """Hard access implies a sound super-root as the focus, or a sound majority of masters at the focus's tid."""
+    """Hard access implies that the focus is an error-free super-root, or has the tid of an error-free majority."""
     if cluster.error and cluster.focus is not None and cluster.focus.error:  # as from_chain leaves a failed chain
         return _satisfies(on, cluster, *_HARD_ACCESS)
     return _satisfies(on, cluster, *_HARD_ACCESS, _FOCUS_IS_AT_THE_QUORUM)
@@ -135,7 +135,7 @@ def trusted_slots(on: RunnerView, cluster: ClusterView) -> tuple[int, ...]:
 def slots_at_the_tid_of(on: RunnerView, cluster: ClusterView, focus: ChainView) -> list[int]:
     """Return the error-free members that vote with the tid of this chain."""
     tid = voting_tid(on, focus)
-    return [slot for slot, chain in sound_members(on.semantics, cluster).items() if voting_tid(on, chain) == tid]
+    return [slot for slot, chain in error_free_members(on.semantics, cluster).items() if voting_tid(on, chain) == tid]
 
 
 def validated_slots(on: RunnerView, cluster: ClusterView) -> Sequence[int]:
@@ -146,8 +146,8 @@ def validated_slots(on: RunnerView, cluster: ClusterView) -> Sequence[int]:
         return trusted
     if any(type_in(cluster, slot) in DECIDING_ALONE for slot in members_of(cluster)):
         return ()  # it is unreadable, and the next vote will focus it
-    sound = slots_at_the_tid_of(on, cluster, focus)
-    rest = [slot for slot in sound if type_in(cluster, slot) in (PfsType.MASTER, PfsType.SLAVE)]
+    error_free = slots_at_the_tid_of(on, cluster, focus)
+    rest = [slot for slot in error_free if type_in(cluster, slot) in (PfsType.MASTER, PfsType.SLAVE)]
     late = [slot for slot, item in enumerate(cluster.array) if item.owes]
     return rest if is_majority(on, cluster, rest + late) else ()
 
@@ -254,9 +254,9 @@ def _members_among(
     on: RunnerView, cluster: ClusterView, chains: Mapping[int, ChainView], failed: Collection[int]
 ) -> _Members:
     damaged = [slot for slot, chain in chains.items() if is_damaged(on.semantics, chain)]
-    unsound = {*failed, *damaged, *marked_slots(on.semantics, cluster)}
+    unfit = {*failed, *damaged, *marked_slots(on.semantics, cluster)}
     return tuple(
-        (type_in(cluster, slot), voting_tid(on, chains[slot]), int(slot in unsound)) if slot in chains else None
+        (type_in(cluster, slot), voting_tid(on, chains[slot]), int(slot in unfit)) if slot in chains else None
         for slot in range(cluster.nchains)
     )
 

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.storage.device.device import Device, DeviceError, ReadError
 from hammer2_cluster.storage.files.directory import printable
-from hammer2_cluster.storage.tree.block_table import BlockTable, is_sound
+from hammer2_cluster.storage.tree.block_table import BlockTable, is_valid
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chain import table_in
 from hammer2_cluster.storage.tree.check_codes import matches
@@ -125,10 +125,10 @@ def _problems_in(use: _Use, data: bytes) -> list[Problem]:
     if entry.type == BrefType.INODE:
         if int.from_bytes(data[_NAME_LEN_AT : _NAME_LEN_AT + 2], "little") > NAME_MAX:
             return problem(Kind.BAD_TABLE, "an inode with a name that is too long")
-        if not is_direct(data) and not is_sound(table_in(BrefType.INODE, data), 0, KEY_SPACE_BITS):
+        if not is_direct(data) and not is_valid(table_in(BrefType.INODE, data), 0, KEY_SPACE_BITS):
             return problem(Kind.BAD_TABLE, "entries out of order")
     elif entry.type == BrefType.INDIRECT:
-        if not is_sound(table_in(BrefType.INDIRECT, data), entry.key, entry.keybits):
+        if not is_valid(table_in(BrefType.INDIRECT, data), entry.key, entry.keybits):
             return problem(Kind.BAD_TABLE, "entries out of order, or out of its range")
     elif entry.type != BrefType.DATA:
         return problem(Kind.BAD_ENTRY, f"type {entry.type}")

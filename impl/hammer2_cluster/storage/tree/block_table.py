@@ -115,7 +115,7 @@ class BlockTable:
         return entry
 
 
-def is_sound(table: BlockTable, key: int, keybits: int) -> bool:
+def is_valid(table: BlockTable, key: int, keybits: int) -> bool:
     """Return whether the entries are aligned, ascending, disjoint, within the block's range and without gaps."""
     previous = key - 1
     for entry in table:

@@ -312,7 +312,7 @@ async def _read_verified(device: Device, entry: Entry) -> bytes:
     return data
 
 
-def _is_sound(entry: Entry, kind: BrefType, length: int, places: Iterable[int]) -> bool:
+def _is_valid(entry: Entry, kind: BrefType, length: int, places: Iterable[int]) -> bool:
     return entry.type == kind and entry.length == length and entry.offset in places
 
 
@@ -320,11 +320,11 @@ async def leaves(device: Device, header: VolumeHeader) -> AsyncIterator[tuple[in
     """Yield each zone whose leaf was ever written, with its counts. Raises ReadError or BadVolumeError."""
     for top in BlockTable(header.freemap, 0, SET_COUNT):
         number = top.key >> _NODE_KEYBITS
-        if not _is_sound(top, BrefType.FREEMAP_NODE, NODE_BYTES, (node_offset(number, 0), node_offset(number, 1))):
+        if not _is_valid(top, BrefType.FREEMAP_NODE, NODE_BYTES, (node_offset(number, 0), node_offset(number, 1))):
             raise BadVolumeError(f"freemap node {number} is said to be at {top.offset:#x}")
         for entry in BlockTable(await _read_verified(device, top), 0, NODE_BYTES // BLOCKREF_BYTES):
             zone = entry.key // ZONE_BYTES
             places = (leaf_offset(zone, 0), leaf_offset(zone, 1))
-            if zone >= zones(header.size) or not _is_sound(entry, BrefType.FREEMAP_LEAF, LEAF_BYTES, places):
+            if zone >= zones(header.size) or not _is_valid(entry, BrefType.FREEMAP_LEAF, LEAF_BYTES, places):
                 raise BadVolumeError(f"freemap leaf {zone} is said to be at {entry.offset:#x}")
             yield zone, await _read_verified(device, entry)

@@ -40,7 +40,7 @@ class Chain:
 
     @property
     def can_have_children(self) -> bool:
-        """Whether it is a sound inode without embedded data."""
+        """Whether it is an intact inode without embedded data."""
         return self.type == INODE and self.error == 0 and self.embedded is None and self.is_allocated
 
 

@@ -76,7 +76,7 @@ TERMS: Final = {
     r"\b[Hh]ard\b|HARD": "Hard access, to read (RDHARD) or write (WRHARD), is that of a quorum or a super-root.",
     r"super-root|\b[Hh]ard\b|HARD|trusted|alone": "A super-root is the top directory of one disk, and needs no quorum.",
     "SYNCED": "The flags MSYNCED and SSYNCED report that the masters, or the slaves, are in sync.",
-    r"\bsound\b": "A sound node has answered without an error.",
+    "error-free": "An error-free node has answered without an error.",
     r"\blate\b": "A late node has not answered yet.",
     "trusted|decides alone": "A soft member or super-root decides alone. It is trusted if it has no error, and so is "
     "an error-free master or slave at the quorum's tid.",

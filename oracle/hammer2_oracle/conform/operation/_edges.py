@@ -42,7 +42,7 @@ def settings(semantics: Semantics) -> Iterator[Setting]:
     for spec, offsets in EDITS:
         for offset in offsets:
             yield Setting("modsync", World((spec, spec), 2), arguments=partial(_edit_of_one_byte, offset))
-    if semantics.replaced_focus:  # a search then leaves no refused cluster with a sound soft member
+    if semantics.replaced_focus:  # a search then leaves no refused cluster with an error-free soft member
         yield Setting("load_async", World((NodeSpec(PfsType.SOFT_SLAVE),) * 2, 1), arguments=_load_of_a_refused_parent)
     if not (semantics.searches_from_above or semantics.rejoined_scans):  # only these repairs compute with keys
         return

@@ -46,7 +46,7 @@ def next_with_a_new_node(caller: Caller) -> Arguments:
 
 
 def lookup_after_a_resync(caller: Caller) -> Arguments:
-    """Search a parent whose focus is not the first sound master, or whose last search was refused."""
+    """Search a parent whose focus is not the first error-free master, or whose last search was refused."""
     parent = caller.directory()
     _set_marks(caller, *caller.one_of((0,), (0, 1)))
     caller.seek(parent, 0)
@@ -186,7 +186,7 @@ def after_a_refusal(operation: str, caller: Caller) -> Arguments:
 
 
 def load_after_a_search(caller: Caller) -> Arguments:
-    """Load a directory after a search, which refuses it if its sound members disagree."""
+    """Load a directory after a search, which refuses it if its error-free members disagree."""
     parent = caller.directory()
     caller.do(lookups.lookup, parent, KEY_MAX, 0, KEY_MAX, 0)
     return parent, lambda _: None, object()

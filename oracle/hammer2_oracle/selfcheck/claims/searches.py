@@ -20,7 +20,7 @@ OF_INVARIANTS: Final[Mapping[Callable[..., object], tuple[str, ...]]] = {
 }
 OF_LATE_NODES: Final = {
     "No call waits for a node that the majority does not need": ("C02", "C03", "C04"),
-    "A call fails only without a sound majority": ("C02", "C05"),
+    "A call fails only without a faultless majority": ("C02", "C05"),
     "A call returns the right result": ("C03", "C04"),
 }
 """By the rules of ``lateness.comparison``."""

@@ -66,7 +66,7 @@ class _Fitting(Comparisons):
                 self.fail_if(both(rest, -self.contains(tuple(candidates), leaf)), f"{place} has changed")
                 continue
             left = rest
-            for candidate in candidates:  # any selection is sound, because the pairs are checked at the end
+            for candidate in candidates:  # any selection is correct, because the pairs are checked at the end
                 known = TRUE if candidate is candidates[-1] else self.pairs.get((id(candidate), id(leaf)), FALSE)
                 self.under(both(left, known), self._descend, candidate, leaf, place, home)
                 left = both(left, -known)

@@ -77,7 +77,7 @@ class Question(NamedTuple):
 #
 #     valid(c) and prop.given(c, v)  ==>  prop.holds(c, v) and nothing raises
 #
-# A pair property, such as "two views that may both write share a sound master", relates two configurations.
+# A pair property, such as "two views that may both write share a master", relates two configurations.
 # For every c and other, with c2 = prop.second(c, v, other, case) and v2 = resolve(c2):
 #
 #     valid(c) and valid(other) and prop.given(c, v, c2, v2)  ==>  prop.holds(c, v, c2, v2) and nothing raises

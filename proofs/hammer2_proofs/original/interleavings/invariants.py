@@ -182,11 +182,11 @@ def a_sound_quorum_serves_every_request(now: Situation) -> Iterator[str]:
     for answer, _ in now.answers:
         if (
             answer.reply in (Reply.REFUSED, Reply.UNKNOWN, Reply.MERGE_UNKNOWN)
-            and len(answer.sound_masters) >= now.majority
+            and len(answer.able_masters) >= now.majority
         ):
             call = "a resync or a merge" if answer.client is None else f"a call of client {answer.client}"
             failure = answer.refusal or f"{call} has failed"
-            yield f"{failure}, although masters {sorted(answer.sound_masters)} are in sync"
+            yield f"{failure}, although masters {sorted(answer.able_masters)} are in sync"
     seen = now.seen
     waiting = [lock.client for lock in seen.locks if lock.is_waiting]
     if not waiting or seen.nodes_in(NodeState.RESYNCING):

@@ -13,7 +13,7 @@ from hammer2_spec.vocabulary import BrefType, ChainFlag, PfsType
 ALIKE: Final = "All unmarked nodes have taken the same writes"
 UNDAMAGED: Final = "A node whose write has failed is marked"
 ONLY_WRITES: Final = "Only a call that changes a node marks any, and no call removes a mark"
-SOUND_STAYS: Final = "A write marks no sound master that took part in it"
+WRITERS_STAY: Final = "A write marks no sound master that took part in it"
 ONE_TID: Final = "If an insertion has added a block on one unmarked node, the directory has changed on all"
 NOT_IN_VAIN: Final = "A delete that reaches too few masters to succeed marks no node"
 
@@ -89,7 +89,7 @@ class MarkRules:
                     yield ALIKE, f"nodes {nodes[0].number} and {node.number} differ"
 
     def _is_in_vain(self, answers: Sequence[Answered]) -> bool:
-        """A member whose sound parent is not its own counts as failing during the call."""
+        """A member whose error-free parent is not its own counts as failing during the call."""
         model = self._model
         asked = {node for node, _, _ in answers}
         mismatches = [note[-1] for note in model.notes if note[0] == "parent mismatch"]
@@ -116,6 +116,6 @@ class MarkRules:
             yield NOT_IN_VAIN, f"it has marked {sorted(added)}"
         faulty = {node for node, question, answer in answers if answer != QUESTIONS[question][0]}
         for node in added.intersection(node for node, _, _ in answers) - faulty:
-            yield SOUND_STAYS, f"node {node}"
+            yield WRITERS_STAY, f"node {node}"
         if operation in _OF_DATA + _OF_ENTRIES:
             yield from self.of_the_nodes()

@@ -538,8 +538,8 @@ class Reader(Judge):
     def look(self, cluster: Cluster) -> None:
         """Check the accessors on a locked cluster."""
         focus = cluster.focus
-        sound = rules.sound_members(self.on.semantics, cluster)
-        chains = [chain for i, chain in cluster.members() if i in sound or not self.checks_frames]
+        error_free = rules.error_free_members(self.on.semantics, cluster)
+        chains = [chain for i, chain in cluster.members() if i in error_free or not self.checks_frames]
         perform = self.perform
         demand = self.demand
         demand(focus is not None, "A locked cluster without an error has a focus")

@@ -22,17 +22,17 @@ from hammer2_spec.original.votes.terms import (
 )
 from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
-_SOUND: Final = Member(held=True, late=False, tid=5, error=0)
+_ERROR_FREE: Final = Member(held=True, late=False, tid=5, error=0)
 _OTHER_MEMBERS: Final = (
-    _SOUND._replace(held=False),
-    _SOUND._replace(late=True),
-    _SOUND._replace(late=True),
-    _SOUND._replace(late=True, tid=4),
-    _SOUND._replace(late=True, held=False),
-    _SOUND._replace(late=True, error=2),
-    _SOUND._replace(tid=4),
-    _SOUND._replace(tid=6),
-    _SOUND._replace(error=1),
+    _ERROR_FREE._replace(held=False),
+    _ERROR_FREE._replace(late=True),
+    _ERROR_FREE._replace(late=True),
+    _ERROR_FREE._replace(late=True, tid=4),
+    _ERROR_FREE._replace(late=True, held=False),
+    _ERROR_FREE._replace(late=True, error=2),
+    _ERROR_FREE._replace(tid=4),
+    _ERROR_FREE._replace(tid=6),
+    _ERROR_FREE._replace(error=1),
 )
 _SIZES: Final = (1, 2, 3, 3, 4, 5, 5, 6, 7, 7, MAXCLUSTER, MAXCLUSTER)
 _RARELY: Final = 0.15
@@ -44,7 +44,7 @@ def _deviations(random: Random, call: Call) -> list[Deviation]:
     """Return the ways in which a node can deviate in this call."""
     ways: list[Deviation] = [
         lambda node: node._replace(member=random.choice(_OTHER_MEMBERS)),
-        lambda node: node._replace(member=_SOUND._replace(late=True), arrives=random.random() < 0.5),
+        lambda node: node._replace(member=_ERROR_FREE._replace(late=True), arrives=random.random() < 0.5),
         lambda node: node._replace(arrives=False),
     ]
     if call in WITH_TWO_CLUSTERS:
@@ -79,7 +79,7 @@ def _nodes(random: Random, call: Call, size: int) -> tuple[Node, ...]:
     elements = (None, 1, 2, 2) if call in SEARCHES else (0, 1, 2)
     element = 0 if call in (Call.LOCK, Call.NARROW) else random.choice(elements)
     is_modified = random.random() < (_RARELY if call == Call.CACHE else 0.5)
-    usual = Node(_SOUND, _SOUND, is_modified, True, False, False, element, tid=7, error=0)
+    usual = Node(_ERROR_FREE, _ERROR_FREE, is_modified, True, False, False, element, tid=7, error=0)
     nodes = [usual] * size
     ways = _deviations(random, call)
     spare = (size - 1) // 2
@@ -97,7 +97,7 @@ def _with_caches(random: Random) -> Situation:
     types = [random.choice((PfsType.CACHE, PfsType.CACHE, PfsType.NONE)) for _ in range(size)]
     types[retained] = PfsType.SOFT_SLAVE
     nodes = _nodes(random, Call.CACHE, size)
-    nodes = tuple(node._replace(member=_SOUND._replace(held=i == retained)) for i, node in enumerate(nodes))
+    nodes = tuple(node._replace(member=_ERROR_FREE._replace(held=i == retained)) for i, node in enumerate(nodes))
     return Situation(Call.CACHE, Roster(tuple(types), 0), nodes, retained, None, *[ClusterFlag.RDSOFT] * 3)
 
 

@@ -13,10 +13,10 @@ from hammer2_spec.original.votes.terms import (
     ALONE,
     REPLICAS,
     access_through,
+    error_free,
     is_majority,
     is_more_than_half,
     precedes,
-    sound,
 )
 from hammer2_spec.vocabulary import PfsType
 
@@ -61,19 +61,19 @@ def fits(roster: Roster, slots: tuple[Slot, ...]) -> bool:
 
 
 def holders(roster: Roster, slots: tuple[Slot, ...], tid: int) -> set[int]:
-    """Return the sound masters at a tid."""
-    return {i for i in sound(slots) if roster.types[i] == PfsType.MASTER and slots[i].tid == tid}
+    """Return the error-free masters at a tid."""
+    return {i for i in error_free(slots) if roster.types[i] == PfsType.MASTER and slots[i].tid == tid}
 
 
-def a_quorum_is_a_sound_majority(roster: Roster, slots: tuple[Slot, ...], agreed: Quorum, one: int) -> bool:
-    """In a PFS, a quorum is a sound majority at its tid, which slot ``one`` has. This holds for some such slot."""
+def a_quorum_is_an_error_free_majority(roster: Roster, slots: tuple[Slot, ...], agreed: Quorum, one: int) -> bool:
+    """In a PFS, a quorum is an error-free majority at its tid, which slot ``one`` has. This holds for some slot."""
     tid = slots[one].tid
     is_held = tid == agreed.tid and is_more_than_half(holders(roster, slots, tid), roster.nmasters)
     return is_held or not agreed.reached or roster.nmasters is None
 
 
 def is_no_quorum(slots: tuple[Slot, ...], half: set[int]) -> bool:
-    """If the quorum is not reached, no set ``half`` of more than half consists of sound masters at one tid."""
+    """If the quorum is not reached, no set ``half`` of more than half consists of error-free masters at one tid."""
     return any(slots[i] != Slot(True, PfsType.MASTER, slots[j].tid, 0) for i in half for j in half)
 
 

@@ -62,22 +62,23 @@ def decided(slots: Slots, masters: int, semantics: Semantics) -> Verdict:
     return implemented.resolve(slots, masters, None, 0, semantics)
 
 
-def _slot(m: Setup, i: int, *, present: bool, tid: int, sound: bool) -> Slot:
+def _slot(m: Setup, i: int, *, present: bool, tid: int, error_free: bool) -> Slot:
     kind = PfsType.MASTER if i < m.masters else PfsType.SLAVE
-    return Slot(present, kind, tid, 0 if sound else Error.INCOMPLETE)
+    return Slot(present, kind, tid, 0 if error_free else Error.INCOMPLETE)
 
 
 def seen_by_a_reader(m: Setup, s: State) -> Slots:
     """Return the connected nodes with their durable versions. A node without a complete version has an error."""
     return tuple(
-        _slot(m, i, present=node.connected, tid=node.durable_tid, sound=usable(node)) for i, node in enumerate(s.nodes)
+        _slot(m, i, present=node.connected, tid=node.durable_tid, error_free=usable(node))
+        for i, node in enumerate(s.nodes)
     )
 
 
 def seen_by_a_session(m: Setup, s: State, c: int) -> Slots:
     """Return the nodes that a client reaches, with their volatile versions. A write-disabled node has an error."""
     return tuple(
-        _slot(m, i, present=reached(m, s, c, i), tid=node.volatile_tid, sound=node.eligible and usable(node))
+        _slot(m, i, present=reached(m, s, c, i), tid=node.volatile_tid, error_free=node.eligible and usable(node))
         for i, node in enumerate(s.nodes)
     )
 

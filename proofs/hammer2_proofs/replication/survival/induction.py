@@ -2,7 +2,7 @@
 
 There are three kinds of goals: each invariant holds at the start, each action keeps each invariant, and the invariants
 imply the theorem. A goal assumes only its own invariant and those that ``SUPPORT`` lists for it, which keeps the
-queries small. Leaving one out can make the proof fail, but cannot make it unsound. The *history* is ghost state, which
+queries small. Leaving one out can make the proof fail, but cannot make it invalid. The *history* is ghost state, which
 invariants may read and actions do not.
 """
 

@@ -1,6 +1,6 @@
 """The invariants that the proof of each claim assumes, besides the claim itself before the step.
 
-With all of them z3 is over ten times slower. A missing entry makes the proof fail, and no entry can make it unsound.
+With all of them z3 is over ten times slower. A missing entry makes the proof fail, and no entry can make it invalid.
 """
 
 from collections.abc import Callable, Mapping

@@ -123,7 +123,7 @@ def replace(node: int, size: int | None = None) -> Call:
 
 def calls_for(state: State) -> list[Call]:
     """Return the calls to try. Of the nodes with faults, one in each condition is replaced."""
-    faulty = {state.nodes[node]: node for node in range(MASTERS) if node not in state.sound_nodes}
+    faulty = {state.nodes[node]: node for node in range(MASTERS) if node not in state.intact_nodes}
     reads = [*map(get, Site), listing()]
     changes = [put(NEW_NAME), put(state.site), remove(state.site)]
     return [*reads, *changes, resync(), *map(replace, faulty.values() or [0])]

@@ -95,7 +95,7 @@ class State(NamedTuple):
         return self.nodes_with(Fault.NONE, *DAMAGE) - {too_small}
 
     @property
-    def sound_nodes(self) -> set[int]:
+    def intact_nodes(self) -> set[int]:
         """The writable nodes without damage. They may be ahead or behind."""
         return self.writable_nodes & self.nodes_with(Fault.NONE)
 

@@ -28,7 +28,7 @@ class Failure(NamedTuple):
 
 def _must_work(state: State, call: Call) -> bool:
     """Return whether the faults leave the store no reason to refuse a call."""
-    if len(state.sound_nodes) >= MAJORITY:
+    if len(state.intact_nodes) >= MAJORITY:
         return True
     if state.node_at(Position.AHEAD) in state.nodes_with(*DAMAGE) and state.nodes_with(Fault.FULL):
         return False  # outvoting the damaged version takes the full node's promise, and adopting it would cost a file

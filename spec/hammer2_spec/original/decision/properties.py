@@ -1,8 +1,8 @@
 """The properties of resolve. Each cites the claims that it formalizes, which ``hammer2_spec.original.claims`` lists.
 
 A *configuration* is the input of resolve, and a *verdict* its output. A *view* is the configuration that one client
-sees; two clients of one PFS may reach different nodes. A *sound* member has no error. The C macros *rdok* and *wrok*
-test for read and write access, hard or soft.
+sees; two clients of one PFS may reach different nodes. The C macros *rdok* and *wrok* test for read and write access,
+hard or soft.
 
 A ``Property`` relates one configuration to its verdict. A ``PairProperty`` relates two configurations and their
 verdicts. Both are plain functions in the dialect that is lifted to z3, and neither calls the decision. The docstring of
@@ -146,8 +146,8 @@ def may_read_hard(verdict: Verdict) -> bool:
 def masters_agree_on(configuration: Configuration, tid: int) -> bool:
     """Return whether a majority of the PFS's masters is present, error-free and at this tid."""
     slots = configuration.slots
-    sound = {i for i in having(configuration, PfsType.MASTER) if slots[i].error == 0}
-    return votes_at(slots, sound, tid) >= majority(configuration.pfs_nmasters)
+    error_free = {i for i in having(configuration, PfsType.MASTER) if slots[i].error == 0}
+    return votes_at(slots, error_free, tid) >= majority(configuration.pfs_nmasters)
 
 
 def at_the_quorum(configuration: Configuration, i: int) -> bool:
@@ -192,7 +192,7 @@ def is_focus(configuration: Configuration, verdict: Verdict, pfs_type: int) -> b
     return any(verdict.focus == i for i in having(configuration, pfs_type))
 
 
-def is_sound_focus(configuration: Configuration, verdict: Verdict, pfs_type: int) -> bool:
+def is_error_free_focus(configuration: Configuration, verdict: Verdict, pfs_type: int) -> bool:
     """Return whether the focus is an error-free member of this type."""
     return any(verdict.focus == i and configuration.slots[i].error == 0 for i in having(configuration, pfs_type))
 
@@ -253,7 +253,7 @@ def a_majority_of_sound_masters_at_one_tid_is_enough(configuration: Configuratio
 @claim("C35", lines="470-474")
 def an_errored_master_is_never_the_focus(configuration: Configuration, verdict: Verdict) -> bool:
     """No errored master is selected."""
-    return not is_focus(configuration, verdict, PfsType.MASTER) or is_sound_focus(
+    return not is_focus(configuration, verdict, PfsType.MASTER) or is_error_free_focus(
         configuration, verdict, PfsType.MASTER
     )
 
@@ -261,7 +261,9 @@ def an_errored_master_is_never_the_focus(configuration: Configuration, verdict: 
 @claim("C35", lines="491-495")
 def an_errored_slave_is_never_the_focus(configuration: Configuration, verdict: Verdict) -> bool:
     """No errored slave is selected."""
-    return not is_focus(configuration, verdict, PfsType.SLAVE) or is_sound_focus(configuration, verdict, PfsType.SLAVE)
+    return not is_focus(configuration, verdict, PfsType.SLAVE) or is_error_free_focus(
+        configuration, verdict, PfsType.SLAVE
+    )
 
 
 @claim("C34", "C35", lines="463-474, 485-495")
@@ -312,7 +314,7 @@ def no_like_member_outranks_the_focus(configuration: Configuration, verdict: Ver
     )
 
 
-def a_sound_super_root(configuration: Configuration, verdict: Verdict) -> bool:
+def an_error_free_super_root(configuration: Configuration, verdict: Verdict) -> bool:
     """There is an error-free super-root and no soft member."""
     return (
         verdict.outcome == Outcome.OK
@@ -322,7 +324,7 @@ def a_sound_super_root(configuration: Configuration, verdict: Verdict) -> bool:
     )
 
 
-@claim("C39", lines="440-449", given=a_sound_super_root)
+@claim("C39", lines="440-449", given=an_error_free_super_root)
 def the_super_root_is_readable_and_writable(configuration: Configuration, verdict: Verdict) -> bool:
     """An error-free super-root without soft members gives RDHARD, WRHARD, no error, and a super-root as the focus."""
     return (
@@ -362,9 +364,9 @@ def writing_goes_through_a_focus_that_may_be_written(configuration: Configuratio
     """If wrok holds, the focus is an error-free master, soft master or super-root."""
     return (
         not may_write(verdict)
-        or is_sound_focus(configuration, verdict, PfsType.MASTER)
-        or is_sound_focus(configuration, verdict, PfsType.SOFT_MASTER)
-        or is_sound_focus(configuration, verdict, PfsType.SUPROOT)
+        or is_error_free_focus(configuration, verdict, PfsType.MASTER)
+        or is_error_free_focus(configuration, verdict, PfsType.SOFT_MASTER)
+        or is_error_free_focus(configuration, verdict, PfsType.SUPROOT)
     )
 
 
@@ -427,15 +429,15 @@ def the_super_root_wins_over_all_that_is_not_soft(configuration: Configuration, 
 @claim("C37", "C41", lines="433-436, 505-514")
 def writing_softly_is_for_a_sound_soft_master(configuration: Configuration, verdict: Verdict) -> bool:
     """WRSOFT is set iff the focus is a soft master without error."""
-    return (verdict.flags & ClusterFlag.WRSOFT != 0) == is_sound_focus(configuration, verdict, PfsType.SOFT_MASTER)
+    return (verdict.flags & ClusterFlag.WRSOFT != 0) == is_error_free_focus(configuration, verdict, PfsType.SOFT_MASTER)
 
 
 @claim("C37", "C38", "C41", lines="433-439, 505-526")
 def reading_softly_is_for_a_sound_soft_focus(configuration: Configuration, verdict: Verdict) -> bool:
     """RDSOFT is set iff the focus is a soft master or a soft slave without error."""
     return (verdict.flags & ClusterFlag.RDSOFT != 0) == (
-        is_sound_focus(configuration, verdict, PfsType.SOFT_MASTER)
-        or is_sound_focus(configuration, verdict, PfsType.SOFT_SLAVE)
+        is_error_free_focus(configuration, verdict, PfsType.SOFT_MASTER)
+        or is_error_free_focus(configuration, verdict, PfsType.SOFT_SLAVE)
     )
 
 
@@ -443,9 +445,9 @@ def reading_softly_is_for_a_sound_soft_focus(configuration: Configuration, verdi
 def reading_hard_is_for_a_sound_master_slave_or_super_root(configuration: Configuration, verdict: Verdict) -> bool:
     """RDHARD is set iff the focus is a master, a slave or a super-root without error: never through a soft focus."""
     return may_read_hard(verdict) == (
-        is_sound_focus(configuration, verdict, PfsType.MASTER)
-        or is_sound_focus(configuration, verdict, PfsType.SLAVE)
-        or is_sound_focus(configuration, verdict, PfsType.SUPROOT)
+        is_error_free_focus(configuration, verdict, PfsType.MASTER)
+        or is_error_free_focus(configuration, verdict, PfsType.SLAVE)
+        or is_error_free_focus(configuration, verdict, PfsType.SUPROOT)
     )
 
 
@@ -453,8 +455,8 @@ def reading_hard_is_for_a_sound_master_slave_or_super_root(configuration: Config
 def writing_hard_is_for_a_sound_master_or_super_root(configuration: Configuration, verdict: Verdict) -> bool:
     """WRHARD is set iff the focus is a master or a super-root without error."""
     return may_write_hard(verdict) == (
-        is_sound_focus(configuration, verdict, PfsType.MASTER)
-        or is_sound_focus(configuration, verdict, PfsType.SUPROOT)
+        is_error_free_focus(configuration, verdict, PfsType.MASTER)
+        or is_error_free_focus(configuration, verdict, PfsType.SUPROOT)
     )
 
 

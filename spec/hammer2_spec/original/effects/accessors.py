@@ -10,9 +10,9 @@ from hammer2_spec.original.cluster_rules import (
     ClusterView,
     RunnerView,
     chains_of,
+    error_free_members,
     focus_of,
     members_of,
-    sound_members,
 )
 from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.quorum_rules import writable_slots
@@ -22,13 +22,13 @@ from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag
 
 def _counted(cluster: ClusterView, semantics: Semantics) -> list[ChainView]:
     """With isolated_errors, a member that has an error or a mark is neither consulted nor changed."""
-    return list(sound_members(semantics, cluster).values()) if semantics.isolated_errors else chains_of(cluster)
+    return list(error_free_members(semantics, cluster).values()) if semantics.isolated_errors else chains_of(cluster)
 
 
 def the_result_is_1_if_a_member_has_another_size(
     cluster: ClusterView, bytes: int, semantics: Semantics, result: int
 ) -> Holds:
-    """Otherwise it is 0. Only sound members count, and sizes are compared as 32-bit numbers."""
+    """Otherwise it is 0. Only error-free members count, and sizes are compared as 32-bit numbers."""
     differs = any((chain.bytes - bytes) % 2**32 != 0 for chain in _counted(cluster, semantics))
     return equal(Stage.RESULT, "result", result, 1 if differs else 0)
 
@@ -57,7 +57,7 @@ def the_result_is_a_copy_of_the_focused_blockref_without_its_offset(cluster: Clu
 
 
 def the_result_is_the_unlinked_flag_of_any_member(cluster: ClusterView, semantics: Semantics, result: int) -> Holds:
-    """It is 0 if no sound member has the flag."""
+    """It is 0 if no error-free member has the flag."""
     is_unlinked = any(chain.flags & ChainFlag.UNLINKED for chain in _counted(cluster, semantics))
     return equal(Stage.RESULT, "result", result, int(ChainFlag.UNLINKED) if is_unlinked else 0)
 
@@ -79,23 +79,23 @@ def _have_flags(cluster: ClusterView, changed: Callable[[int], int], old: Old) -
     for chain, earlier, counts in zip(chains_of(cluster), old.flags, old.counted, strict=True):
         expected = changed(earlier) if counts else earlier
         if chain.flags != expected:
-            allowed = flags_text(expected, ChainFlag) + ("" if counts else ", because the member is not sound")
+            allowed = flags_text(expected, ChainFlag) + ("" if counts else ", because the member is not error-free")
             return Breach(Stage.RESULT, f"`flags` of {chain_text(chain)}", flags_text(chain.flags, ChainFlag), allowed)
     return True
 
 
 def each_member_gains_exactly_these_flags(cluster: ClusterView, flags: int, OLD: Old) -> Holds:
-    """A member that is not sound keeps its flags."""
+    """A member that is not error-free keeps its flags."""
     return _have_flags(cluster, lambda earlier: earlier | flags, OLD)
 
 
 def each_member_loses_exactly_these_flags(cluster: ClusterView, flags: int, OLD: Old) -> Holds:
-    """A member that is not sound keeps its flags."""
+    """A member that is not error-free keeps its flags."""
     return _have_flags(cluster, lambda earlier: earlier & ~flags, OLD)
 
 
 def each_member_is_marked_for_the_flush(cluster: ClusterView, OLD: Old) -> Holds:
-    """Each sound member gets `chain_setflush`, which sets ONFLUSH. The others keep their flags."""
+    """Each error-free member gets `chain_setflush`, which sets ONFLUSH. The others keep their flags."""
     return each_member_gains_exactly_these_flags(cluster, ChainFlag.ONFLUSH, OLD)
 
 

@@ -34,7 +34,7 @@ def are_locked_as(chains: Iterable[ChainView], how: int, old: Old) -> Holds:
 
 
 def cannot_serve(on: RunnerView, subject: str, error: int, cluster: ClusterView, old: Old) -> Holds:
-    """Require that a lock with this error had no readable member. One that it has not tried counts as sound."""
+    """Require that a lock with this error had no readable member. One that it has not tried counts as error-free."""
     members, tried = members_of(cluster), old.entry.last_calls("lock")
     failed = [slot for slot, chain in members.items() if chain.error and chain in tried]
     readable = quorum_rules.readable_among(on, cluster, members, failed)
@@ -78,7 +78,7 @@ def a_locked_cluster_is_resolved(on: RunnerView, cluster: ClusterView, result: i
 
 
 def a_lock_fails_only_if_the_members_cannot_serve(on: RunnerView, cluster: ClusterView, result: int, OLD: Old) -> Holds:
-    """A lock may clear an earlier error, so a member that was not tried counts as sound."""
+    """A lock may clear an earlier error, so a member that was not tried counts as error-free."""
     if result == 0 or cluster.refs == 0:  # the failed lock of lookup_init has freed its cluster
         return True
     return cannot_serve(on, "the returned error", result, cluster, OLD)

@@ -166,7 +166,8 @@ def a_search_leaves_an_unreadable_block(
     """A bad block table fails only the searches that it covers (F48).
 
     So any other search returns to the directory also for a slot with an error, and then asks that node. Otherwise the
-    element would lack a sound node, and the next write would mark it. A search that cannot succeed need not do this.
+    element would lack an error-free node, and the next write would mark it. A search that cannot succeed need not do
+    this.
     """
     if not OLD.failed_slots or ends_without_a_search(cparent, cluster, key_end, OLD):
         return True

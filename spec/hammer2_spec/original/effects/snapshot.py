@@ -55,7 +55,7 @@ def _readable_after_the_ascent(on: RunnerView, ocluster: ClusterView, old: Old) 
     return {slot: members[slot] for slot in quorum_rules.readable_among(on, ocluster, members, unreadable)}
 
 
-def _sound_slots(old: Old) -> set[int]:
+def _error_free_slots(old: Old) -> set[int]:
     failed = _failed_nodes(old)
     return {slot for slot, chain in old.able.items() if chain.hmp not in failed}
 
@@ -72,10 +72,12 @@ def a_snapshot_fails_only_if_too_few_members_take_it(
 
     A node fails if a lock, `inode_create` or `chain_modify` fails there, or if its super-root is damaged.
     """
-    sound = _sound_slots(OLD)
-    if result == 0 or not all(winning_slots(on, ocluster, focus, dict.fromkeys(sound)) for focus in OLD.focus_slots):
+    error_free = _error_free_slots(OLD)
+    if result == 0 or not all(
+        winning_slots(on, ocluster, focus, dict.fromkeys(error_free)) for focus in OLD.focus_slots
+    ):
         return True
-    allowed = f"0, because the slots {set_text(sound)} can take it"
+    allowed = f"0, because the slots {set_text(error_free)} can take it"
     return Breach(Stage.DECISION, "the returned error", error_text(result), allowed)
 
 
@@ -97,7 +99,7 @@ def every_writable_member_has_a_flushed_snapshot(on: RunnerView, ocluster: Clust
     if result != 0:
         return True
     failed = _failed_nodes(OLD)
-    required = _sound_slots(OLD).intersection(_readable_after_the_ascent(on, ocluster, OLD))
+    required = _error_free_slots(OLD).intersection(_readable_after_the_ascent(on, ocluster, OLD))
     writable = writing.writable_members(on, ocluster).items()
     required |= {slot for slot, root in writable if root.hmp not in failed and not _is_below_damage(on, root)}
     sources = {made.source for made in _snapshots(ocluster, OLD) if made.root.parent is not None}

@@ -10,7 +10,7 @@ from hammer2_spec.original.cluster_rules import (
     RunnerView,
     can_be_written,
     chains_of,
-    sound_members,
+    error_free_members,
 )
 from hammer2_spec.original.effects.entry import Call, Old
 from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived, is_locked_if
@@ -144,10 +144,12 @@ def a_creation_fails_only_if_too_few_members_take_it(
     if not error or any(not cluster.flags & granted_access(OLD) for cluster in OLD.entry.before):
         return True
     calls = creations(cparent, OLD)
-    sound = [slot for slot in still_able(on, cparent, OLD) if slot not in calls or not calls[slot].has_failed]
-    if not quorum_rules.are_enough(on, cparent, sound):
+    error_free = [slot for slot in still_able(on, cparent, OLD) if slot not in calls or not calls[slot].has_failed]
+    if not quorum_rules.are_enough(on, cparent, error_free):
         return True
-    return Breach(Stage.DECISION, "result.error", error_text(error), f"0, because the slots {set_text(sound)} suffice")
+    return Breach(
+        Stage.DECISION, "result.error", error_text(error), f"0, because the slots {set_text(error_free)} suffice"
+    )
 
 
 def success_gives_a_writable_element(on: RunnerView, result: Created) -> Holds:
@@ -196,10 +198,12 @@ def a_parent_that_has_not_failed_stays(on: RunnerView, cparent: ClusterView, res
 def a_parent_that_has_failed_loses_its_vote(on: RunnerView, cparent: ClusterView, result: Created, OLD: Old) -> Holds:
     """After a success, its directory lacks the element. So it leaves the parent, or its node is marked."""
     error, _ = result
-    sound = sound_members(on.semantics, cparent)
+    error_free = error_free_members(on.semantics, cparent)
     for slot, call in () if error else creations(cparent, OLD).items():
-        if call.has_failed and slot in sound and slot in OLD.able:
-            return Breach(Stage.MARKS, f"slot {slot} of cparent", "sound, without the element", "removed or marked")
+        if call.has_failed and slot in error_free and slot in OLD.able:
+            return Breach(
+                Stage.MARKS, f"slot {slot} of cparent", "error-free, without the element", "removed or marked"
+            )
     return True
 
 
@@ -276,11 +280,11 @@ def a_member_that_fails_leaves_the_parent_too(
     on: RunnerView, cparent: ClusterView, cluster: ClusterView, OLD: Old
 ) -> Holds:
     """If another node took the element, this one must not vote on the directory again. A mark does as well."""
-    members, parents = sound_members(on.semantics, cluster), sound_members(on.semantics, cparent)
+    members, parents = error_free_members(on.semantics, cluster), error_free_members(on.semantics, cparent)
     for slot in OLD.able if taking_slots(cluster, OLD) else ():
         if (slot in members) != (slot in parents):
-            found = f"sound only in {'cluster' if slot in members else 'cparent'}"
-            return Breach(Stage.MARKS, f"slot {slot}", found, "sound in both clusters, or in neither")
+            found = f"error-free only in {'cluster' if slot in members else 'cparent'}"
+            return Breach(Stage.MARKS, f"slot {slot}", found, "error-free in both clusters, or in neither")
     return True
 
 

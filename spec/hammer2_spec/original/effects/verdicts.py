@@ -84,7 +84,7 @@ def has_a_permitted_focus(
     if why == whose and len(set(permitted)) > 1:
         why += ", or one that a vote during the call may choose"
     if any(slot is not None and slot in follows and type_in(cluster, slot) == PfsType.SUPROOT for slot in permitted):
-        why += "; a sound super-root is as good as any other, whatever their tids are"
+        why += "; an error-free super-root is as good as any other, whatever their tids are"
     return Breach(Stage.VERDICT, f"{name}.focus", focus_text(cluster), f"{slot_text(*permitted)}, {why}")
 
 

@@ -98,7 +98,7 @@ def taking_slots(cluster: ClusterView, old: Old) -> set[int]:
     return {slot for slot, chain in members.items() if chain in calls and not calls[chain].has_failed}
 
 
-def _sound_slots(on: RunnerView, cparent: ClusterView | None, old: Old) -> set[int]:
+def _error_free_slots(on: RunnerView, cparent: ClusterView | None, old: Old) -> set[int]:
     """Return the members that could take the write, which ``OLD.able`` has, unless their call has failed."""
     failed = [call.target for call in old.entry.calls(*_WRITES) if call.has_failed]
     return {slot for slot in still_able(on, cparent, old) if old.able[slot] not in failed}
@@ -116,9 +116,9 @@ def every_writable_member_is_tried(
 
     With a parent, the slot must be writable there too. For `resize` and `delete`, it must hold the member's parent.
     """
-    sound = _sound_slots(on, cparent, OLD)
-    untried = sound - taking_slots(cluster, OLD)
-    if not untried or not are_enough(on, cluster, sound):
+    error_free = _error_free_slots(on, cparent, OLD)
+    untried = error_free - taking_slots(cluster, OLD)
+    if not untried or not are_enough(on, cluster, error_free):
         return True
     allowed = f"{set_text(OLD.able)}, the writable ones"
     return Breach(Stage.CALLS, "the set of slots that got the call", set_text(OLD.able.keys() - untried), allowed)
@@ -131,7 +131,7 @@ def a_writable_member_leaves_only_if_it_fails(
 
     If too few members can take a write under a parent, all may leave (F54).
     """
-    for slot in sorted(_sound_slots(on, cparent, OLD)):
+    for slot in sorted(_error_free_slots(on, cparent, OLD)):
         chain: ChainView = OLD.able[slot]
         found = cluster.array[slot].chain
         if found != chain:
@@ -162,7 +162,7 @@ def a_write_fails_exactly_if_too_few_members_take_it(
 
     A write that too few members can take may also fail and leave the access, if it has changed no writable member.
     """
-    must_fail = result != 0 and not are_enough(on, cluster, _sound_slots(on, cparent, OLD))
+    must_fail = result != 0 and not are_enough(on, cluster, _error_free_slots(on, cparent, OLD))
     if must_fail and taking_slots(cluster, OLD).isdisjoint(writable_slots(on, cluster)):
         return True
     return a_write_fails_exactly_if_it_loses_its_access(cluster, result, OLD)

@@ -17,6 +17,7 @@ from hammer2_spec.original.votes.terms import (
     WITH_TWO_CLUSTERS,
     access_through,
     another_view,
+    error_free,
     given_slots,
     has_a_focus_that_decides_alone,
     is_asked,
@@ -24,7 +25,6 @@ from hammer2_spec.original.votes.terms import (
     is_plain,
     precedes,
     slots_of,
-    sound,
     tid_of_the_focus,
     trusted,
     with_more_replies,
@@ -47,13 +47,13 @@ def a_result_has_a_focus_and_its_access(s: Situation, r: Result) -> bool:
 
 
 def a_majority_agrees_with_the_focus(s: Situation, r: Result) -> bool:
-    """The focus of a result is sound. Unless it decides alone, a sound majority has the same element and tid."""
+    """The focus of a result is error-free. Unless it decides alone, an error-free majority has its element and tid."""
     if r.end != End.SERVED:
         return True
     if r.focus is None:
         return False
     focus, element = r.members[r.focus], s.nodes[r.focus].element
-    alike = {i for i in r.used & sound(r.members) if s.nodes[i].element == element and s.nodes[i].tid == focus.tid}
+    alike = {i for i in r.used & error_free(r.members) if s.nodes[i].element == element and s.nodes[i].tid == focus.tid}
     return r.focus in alike and (focus.type in ALONE or is_majority(s.roster, alike))
 
 
@@ -81,10 +81,10 @@ def the_focus_follows(s: Situation, r: Result) -> bool:
 
 
 def the_members_are_one_element(s: Situation, r: Result) -> bool:
-    """All sound members of a result are the element of its focus (C63)."""
+    """All error-free members of a result are the element of its focus (C63)."""
     if r.end != End.SERVED or r.focus is None:
         return True
-    return all(s.nodes[i].element == s.nodes[r.focus].element for i in sound(r.members))
+    return all(s.nodes[i].element == s.nodes[r.focus].element for i in error_free(r.members))
 
 
 def every_agreeing_member_stays(s: Situation, r: Result) -> bool:
@@ -92,7 +92,7 @@ def every_agreeing_member_stays(s: Situation, r: Result) -> bool:
     if r.end != End.SERVED or r.focus is None:
         return True
     agreeing = {i for i in r.used if s.nodes[i].error == 0 and s.nodes[i].element == s.nodes[r.focus].element}
-    return agreeing <= sound(r.members)
+    return agreeing <= error_free(r.members)
 
 
 def the_answer_has_won_a_vote(s: Situation, r: Result) -> bool:
@@ -131,7 +131,7 @@ def _is_on_a_majority(s: Situation, r: Result) -> bool:
 
 
 def an_agreeing_majority_is_served(s: Situation, r: Result) -> bool:
-    """If a majority answers with one sound element at one tid, and no node decides alone, there is a result."""
+    """If a majority answers with one error-free element at one tid, and no node decides alone, there is a result."""
     return r.end == End.SERVED or not (is_plain(s) and _has_an_agreeing_majority(s, r))
 
 
@@ -149,7 +149,7 @@ def _silent(s: Situation) -> set[int]:
 
 
 def an_agreeing_majority_ends_the_wait(s: Situation, r: Result) -> bool:
-    """Unless a node decides alone, the wait ends once a majority has answered with one sound element at one tid."""
+    """Unless a node decides alone, the wait ends once a majority has returned one error-free element at one tid."""
     return r.is_decided or not (is_plain(s) and _has_an_agreeing_majority(s, r))
 
 
@@ -210,7 +210,7 @@ def _stepped(s: Situation, r: Result) -> set[int]:
 
 
 def _able(s: Situation) -> set[int]:
-    """Return the nodes that would do their step without an error. A late member must turn out to be sound."""
+    """Return the nodes that would do their step without an error. A late member must turn out to be error-free."""
     healthy = {i for i, node in enumerate(s.nodes) if not (node.disconnects or node.fails or node.error)}
     return {i for i in healthy if s.nodes[i].arrives and s.nodes[i].member.held and s.nodes[i].member.error == 0}
 
@@ -266,7 +266,7 @@ def an_accepted_write_is_on_a_majority(s: Situation, r: Result) -> bool:
     if r.focus is None or r.focus not in r.used:
         return False
     focus = r.members[r.focus]
-    holders = {i for i in r.used & sound(r.members) if r.members[i].tid == focus.tid}
+    holders = {i for i in r.used & error_free(r.members) if r.members[i].tid == focus.tid}
     return focus.type in ALONE or is_majority(s.roster, holders)
 
 
@@ -299,7 +299,7 @@ def a_write_needs_writable_members(s: Situation, r: Result) -> bool:
     if any(s.roster.types[i] not in (PfsType.MASTER, PfsType.SOFT_MASTER, PfsType.SUPROOT) for i in written):
         return False
     others = slots_of(s.roster, tuple(node.other for node in s.nodes))
-    allowed = sound(others) if s.call == Call.SNAPSHOT else trusted(s.roster, others)  # super-roots decide alone
+    allowed = error_free(others) if s.call == Call.SNAPSHOT else trusted(s.roster, others)  # super-roots decide alone
     return s.call not in WITH_TWO_CLUSTERS or all(i in allowed or s.nodes[i].other.late for i in written)
 
 
@@ -310,7 +310,7 @@ def a_load_is_from_the_quorum(s: Situation, r: Result) -> bool:
     """A load uses trusted members or, if late masters can restore a lost quorum, the rest of that quorum (C70)."""
     slots = given_slots(s)
     believed = trusted(s.roster, slots)
-    rest = {i for i in sound(slots) if slots[i].type in REPLICAS and slots[i].tid == tid_of_the_focus(s)}
+    rest = {i for i in error_free(slots) if slots[i].type in REPLICAS and slots[i].tid == tid_of_the_focus(s)}
     late = {i for i, node in enumerate(s.nodes) if node.member.late}
     has_lost_its_quorum = not believed and not any(slot.present and slot.type in ALONE for slot in slots)
     can_be_restored = has_lost_its_quorum and s.flags & ClusterFlag.RDHARD != 0 and is_majority(s.roster, rest | late)
@@ -361,7 +361,7 @@ def a_late_member_stays_exactly_if_it_is_in_sync(s: Situation, r: Result) -> boo
     if r.end != End.SERVED or r.focus is None:
         return True
     tid = r.members[r.focus].tid
-    peers = {i for i in sound(r.members) if r.members[i].type == PfsType.MASTER and r.members[i].tid == tid}
+    peers = {i for i in error_free(r.members) if r.members[i].type == PfsType.MASTER and r.members[i].tid == tid}
     states = tuple((node.element, node.modified) for node in s.nodes)
     replying = {i for i, node in enumerate(s.nodes) if node.member.late and node.arrives}
     late = {i for i in replying if s.nodes[i].member.held and s.nodes[i].error == 0}
@@ -379,7 +379,7 @@ def _complete(s: Situation, r: Result) -> set[int]:
 
 
 def a_read_is_narrowed_to_a_complete_member(s: Situation, r: Result) -> bool:
-    """The retained member is intact, and no cache. It decides alone, or has the tid of a sound majority (C31)."""
+    """The retained member is intact, and no cache. It decides alone, or has the tid of an error-free majority (C31)."""
     if r.end != End.SERVED:
         return not r.used
     return bool(r.used) and r.used <= _complete(s, r) and not any(s.roster.types[i] == PfsType.CACHE for i in r.used)

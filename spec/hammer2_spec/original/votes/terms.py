@@ -1,6 +1,6 @@
 """The terms in which the properties are stated, and all that they assume. None of this calls the implementation.
 
-``s`` is a situation, and a set holds slot numbers. A *sound* member has answered, and has no error.
+``s`` is a situation, and a set holds slot numbers. An *error-free* member has answered, and has no error.
 """
 
 from collections.abc import Hashable
@@ -67,7 +67,7 @@ def _suits_its_call(s: Situation) -> bool:
         case Call.MODIFY:  # it fails by an error of the chain
             return not any(node.fails for node in s.nodes)
         case Call.MODSYNC:
-            has_an_edit = s.lost_tid is not None or s.focus in sound(given_slots(s))
+            has_an_edit = s.lost_tid is not None or s.focus in error_free(given_slots(s))
             return has_an_edit and all(node.error == 0 for node in s.nodes)
         case Call.SNAPSHOT:  # like modsync, it leaves the errors of the members as they are
             return all(node.error == 0 for node in s.nodes)
@@ -145,15 +145,15 @@ def super_roots(s: Situation) -> Roster:
     return Roster(tuple(PfsType.SUPROOT for _ in s.nodes), None)
 
 
-def sound(slots: tuple[Slot, ...]) -> set[int]:
-    """Return the sound members."""
+def error_free(slots: tuple[Slot, ...]) -> set[int]:
+    """Return the error-free members."""
     return {i for i, slot in enumerate(slots) if slot.present and slot.error == 0}
 
 
 def trusted(roster: Roster, slots: tuple[Slot, ...]) -> set[int]:
-    """Return the sound members that decide alone, or are masters or slaves at the tid of a sound majority."""
-    current = with_the_majority(roster, sound(slots), tuple(slot.tid for slot in slots))
-    return {i for i in sound(slots) if slots[i].type in ALONE or (slots[i].type in REPLICAS and i in current)}
+    """Return the error-free members that decide alone, or are masters or slaves at an error-free majority's tid."""
+    current = with_the_majority(roster, error_free(slots), tuple(slot.tid for slot in slots))
+    return {i for i in error_free(slots) if slots[i].type in ALONE or (slots[i].type in REPLICAS and i in current)}
 
 
 def tid_of_the_focus(s: Situation) -> int | None:
@@ -186,7 +186,7 @@ def precedes(one: int, other: int) -> bool:
 
 
 def access_through(pfs_type: int) -> int:
-    """Return the access flags that a sound focus of this type gives."""
+    """Return the access flags that an error-free focus of this type gives."""
     if pfs_type in SOFT:
         return ClusterFlag.RDSOFT | (ClusterFlag.WRSOFT if pfs_type == PfsType.SOFT_MASTER else 0)
     return ClusterFlag.RDHARD | (0 if pfs_type == PfsType.SLAVE else ClusterFlag.WRHARD)

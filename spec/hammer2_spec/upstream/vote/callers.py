@@ -23,7 +23,7 @@ class Effect(Enum):
     CONFLICT = "misses an entry on whose version the masters disagree"
     FALSE_END = "reports that nothing more is there, without a quorum"
     HANG = "waits forever"
-    FAILURE = "fails although a quorum is sound"
+    FAILURE = "fails although a quorum is error-free"
 
 
 class Backend(NamedTuple):

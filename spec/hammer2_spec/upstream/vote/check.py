@@ -78,7 +78,7 @@ def holds(call: Call, slot: Slot) -> bool:
     return slot.chain.key is not None and call.key in (slot.chain.key, TOP)
 
 
-def sound(slot: Slot) -> bool:
+def error_free(slot: Slot) -> bool:
     """Test whether neither the node nor its chain has an error."""
     return slot.error == 0 and slot.chain.error == 0
 
@@ -160,9 +160,9 @@ def only_valid_slots_are_writable(_call: Call, result: Result) -> bool:
 
 
 def the_focus_is_the_agreed_copy(call: Call, result: Result) -> bool:
-    """After success, the focus is a sound copy at the quorum's tid (C35)."""
+    """After success, the focus is an error-free copy at the quorum's tid (C35)."""
     return result.code != OK or any(
-        result.focus == i and holds(call, slot) and sound(slot) and has_quorum(call, slot.chain.tid)
+        result.focus == i and holds(call, slot) and error_free(slot) and has_quorum(call, slot.chain.tid)
         for i, slot in enumerate(call.slots)
     )
 
@@ -176,12 +176,13 @@ def the_focus_is_a_voter(call: Call, result: Result) -> bool:
 
 
 def a_sound_quorum_succeeds(call: Call, result: Result) -> bool:
-    """A quorum of sound, equal copies succeeds, whatever the other nodes report (C02)."""
+    """A quorum of error-free, equal copies succeeds, whatever the other nodes report (C02)."""
     return result.code == OK or not any(
         is_quorum(
             call,
             tuple(
-                holds(call, slot) and sound(slot) and same_version(slot.chain, candidate.chain) for slot in call.slots
+                holds(call, slot) and error_free(slot) and same_version(slot.chain, candidate.chain)
+                for slot in call.slots
             ),
         )
         for candidate in call.slots
@@ -210,7 +211,8 @@ def a_conflict_is_final(call: Call, result: Result) -> bool:
             is_quorum(
                 call,
                 tuple(
-                    pending(slot) or (holds(call, slot) and sound(slot) and same_version(slot.chain, candidate.chain))
+                    pending(slot)
+                    or (holds(call, slot) and error_free(slot) and same_version(slot.chain, candidate.chain))
                     for slot in call.slots
                 ),
             )

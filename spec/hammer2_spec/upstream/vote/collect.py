@@ -71,8 +71,8 @@ class History(NamedTuple):
         return {key for key in keys if key is not None and key < position}
 
     def agreed(self, key: int) -> bool:
-        """Test whether a quorum has delivered sound, equal copies of a key."""
-        chains = [entry.chain for entry in self.copies(key) if sound(entry)]
+        """Test whether a quorum has delivered error-free, equal copies of a key."""
+        chains = [entry.chain for entry in self.copies(key) if error_free(entry)]
         return any(self.is_quorum(same_version(candidate, other) for other in chains) for candidate in chains)
 
 
@@ -81,7 +81,7 @@ def empty_history(run: Run) -> History:
     return History(run.types, run.nmasters, ((),) * len(run.types))
 
 
-def sound(entry: Entry) -> bool:
+def error_free(entry: Entry) -> bool:
     """Test whether an entry is a chain without errors, or the mark of a normal end."""
     return entry.error in (OK, ENOENT) and entry.chain.error == 0
 
@@ -112,7 +112,7 @@ def returned_entries_have_a_quorum(history: History) -> bool:
     """A quorum has delivered each returned entry at its tid, without errors (C04, C34)."""
     return all(
         chain.key is not None
-        and history.is_quorum(sound(entry) and entry.chain.tid == chain.tid for entry in history.copies(chain.key))
+        and history.is_quorum(error_free(entry) and entry.chain.tid == chain.tid for entry in history.copies(chain.key))
         for chain in history.returned
     )
 
@@ -137,17 +137,19 @@ def no_conflict_is_hidden(history: History) -> bool:
 
 def a_complete_scan_has_a_quorum(history: History) -> bool:
     """ENOENT means that a quorum has reached a normal end (C04)."""
-    return history.ending != ENOENT or history.is_quorum(map(sound, history.copies(None)))
+    return history.ending != ENOENT or history.is_quorum(map(error_free, history.copies(None)))
 
 
 # ---- tolerance, termination and order
 
 
 def a_minority_cannot_stop_a_scan(history: History) -> bool:
-    """The scan neither fails nor waits if a quorum delivers the same complete, sound feed (C02)."""
+    """The scan neither fails nor waits if a quorum delivers the same complete, error-free feed (C02)."""
     if history.ending in (None, ENOENT) and not history.waiting:
         return True
-    complete = [feed[:-1] for feed in history.votes() if feed and feed[-1].chain.key is None and all(map(sound, feed))]
+    complete = [
+        feed[:-1] for feed in history.votes() if feed and feed[-1].chain.key is None and all(map(error_free, feed))
+    ]
     return not any(history.is_quorum(candidate == other for other in complete) for candidate in complete)
 
 

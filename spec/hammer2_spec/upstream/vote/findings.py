@@ -69,7 +69,7 @@ FINDINGS: Final = {
         },
     ),
     "Q05": Finding(
-        "One damaged copy overrides a sound quorum",
+        "One damaged copy overrides an error-free quorum",
         "sound_copies",
         {
             "a_sound_quorum_succeeds": _call(1, "master:1 slave:1/EIO"),

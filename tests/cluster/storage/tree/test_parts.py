@@ -14,7 +14,7 @@ from hammer2_cluster.storage.device.device import FullError, WriteError
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_cluster.storage.tree.block_table import BlockTable, is_sound
+from hammer2_cluster.storage.tree.block_table import BlockTable, is_valid
 from hammer2_cluster.storage.tree.blockref import Entry, pack, unpack
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.check_codes import check_code, matches
@@ -91,20 +91,20 @@ def test_table_is_a_sorted_list_of_ranges_that_never_overlap(wanted: list[tuple[
             table.insert(new)
             model[new.key] = new
         assert list(table) == [model[key] for key in sorted(model)]
-        assert is_sound(table, 0, 64)
+        assert is_valid(table, 0, 64)
     assert table.first_from(probe) == sum(old.last < probe for old in model.values())
 
 
 def test_malformed_table_is_rejected() -> None:
     good = pack(entry(4, 2)) + pack(entry(8, 2)) + bytes(64)
-    assert is_sound(BlockTable(good, 0, 3), 0, 4)
-    assert not is_sound(BlockTable(good, 0, 3), 0, 3)  # beyond the range
-    assert not is_sound(BlockTable(good, 0, 3), 8, 4)  # before it
+    assert is_valid(BlockTable(good, 0, 3), 0, 4)
+    assert not is_valid(BlockTable(good, 0, 3), 0, 3)  # beyond the range
+    assert not is_valid(BlockTable(good, 0, 3), 8, 4)  # before it
     swapped = pack(entry(8, 2)) + pack(entry(4, 2)) + bytes(64)
-    assert not is_sound(BlockTable(swapped, 0, 3), 0, 4)
-    assert not is_sound(BlockTable(pack(entry(5, 2)) + bytes(128), 0, 3), 0, 4)  # not aligned
+    assert not is_valid(BlockTable(swapped, 0, 3), 0, 4)
+    assert not is_valid(BlockTable(pack(entry(5, 2)) + bytes(128), 0, 3), 0, 4)  # not aligned
     hole = pack(entry(4, 2)) + bytes(64) + pack(entry(8, 2))
-    assert not is_sound(BlockTable(hole, 0, 3), 0, 4)
+    assert not is_valid(BlockTable(hole, 0, 3), 0, 4)
 
 
 @pytest.mark.slow

@@ -132,7 +132,7 @@ def test_a_stream_that_fails_stores_nothing_of_its_batch(cluster):
         raise EOFError
 
     with pytest.raises(EOFError):
-        cluster.put_many({"sound": iter([DATA]), "broken": broken()})
+        cluster.put_many({"intact": iter([DATA]), "broken": broken()})
     assert cluster.names() == []
 
 
@@ -141,7 +141,7 @@ def test_a_full_temporary_directory_fails_the_batch_plainly(cluster, monkeypatch
     pieces = [bytes(1_100_000), b"tail"]
     limit_temporary_files(monkeypatch, sum(map(len, pieces)) - missing)
     with pytest.raises(OSError, match=os.strerror(errno.ENOSPC)):
-        cluster.put_many({"bytes": b"sound", "stream": iter(pieces)})
+        cluster.put_many({"bytes": b"intact", "stream": iter(pieces)})
     cluster.put("later", iter([DATA]))
     assert contents_of(cluster) == {"later": DATA}
 

@@ -158,7 +158,7 @@ def test_the_healer_repairs_nothing_because_of_a_writer(writer, tmp_path, caplog
 
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [("get", "large"), ("fsck",)], ids=lambda command: command[0])
-def test_a_long_read_sees_one_sound_version(writer, tmp_path, command):
+def test_a_long_read_sees_one_intact_version(writer, tmp_path, command):
     writer.interleave(lambda read: read in (1, 4, 9), [FrozenDevice])
     printed = good(command[0], tmp_path, *command[1:])
     assert writer.cluster.get("large") != LARGE

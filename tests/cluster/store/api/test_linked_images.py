@@ -38,13 +38,13 @@ def require_rebuilt(store, target, size=SIZE):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("state", ["sound", "missing", "empty", "zeros", "behind a second link"])
+@pytest.mark.parametrize("state", ["intact", "missing", "empty", "zeros", "behind a second link"])
 def test_replace_rebuilds_the_image_where_the_link_leads(store, target, state):
     if state == "empty":
         target.write_bytes(b"")
     elif state == "zeros":
         target.write_bytes(bytes(SIZE))
-    elif state != "sound":
+    elif state != "intact":
         target.unlink()
     if state == "behind a second link":
         (store / "2.img").replace(store / "alias")

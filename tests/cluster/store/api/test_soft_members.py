@@ -264,12 +264,12 @@ def test_damage_is_never_merged_and_never_overwritten(disks):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("state", ["sound", "unwritable", "missing"])
+@pytest.mark.parametrize("state", ["intact", "unwritable", "missing"])
 def test_replace_merges_first_and_keeps_the_type(disks, state):
     with opened(disks) as cluster:
         cluster.soft(SOFT_MASTER).put("draft", b"soft")
     disks[SOFT_MASTER] = {
-        "sound": disks[SOFT_MASTER],
+        "intact": disks[SOFT_MASTER],
         "unwritable": FaultyDevice(disks[SOFT_MASTER], faults=[Fault(Kind.WRITE_ERROR)]),
         "missing": None,
     }[state]

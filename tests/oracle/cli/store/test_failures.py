@@ -48,7 +48,7 @@ def resync(store: Path) -> list[dict[str, Any]]:
     return nodes
 
 
-def is_sound(store: Path) -> bool:
+def is_intact(store: Path) -> bool:
     report = json.loads(good("fsck", store, "--json"))
     return all(not node["problems"] for node in report["nodes"])
 
@@ -74,7 +74,7 @@ def test_store_survives_reports_and_recovers_from_a_node_failure(store: Path, ho
     assert said["queue"] == []
     assert {node["tid"] for node in said["nodes"]} == {said["quorum"]["tid"]}
     assert good("get", store, "during") == b"written by two of three"
-    assert is_sound(store)
+    assert is_intact(store)
 
 
 @pytest.mark.slow
@@ -256,7 +256,7 @@ def test_unreadable_blocks_are_queued_and_copied_again(store: Path, reader: list
     assert "node 2: not in sync: disconnected" in result.stdout
     good("reconnect", store, "2")
     good("resync", store)
-    assert is_sound(store)
+    assert is_intact(store)
     assert status(store)["queue"] == []
     assert not (store / UNREADABLE).exists()
     assert good("get", store, "big") == b"".join(blocks)
@@ -334,7 +334,7 @@ def test_a_medium_is_replaced_though_another_one_has_a_bad_block(store: Path) ->
     good("put", store, "-", "big", stdin=content)
     spoil(store, 0, content)
     good("replace", store, "1")
-    assert is_sound(store)
+    assert is_intact(store)
     assert good("get", store, "big") == content
 
 
@@ -348,5 +348,5 @@ def test_two_masters_with_a_bad_block_each_repair_each_other(tmp_path: Path) -> 
         spoil(store, node, content)
     run("fsck", store)
     good("resync", store)
-    assert is_sound(store)
+    assert is_intact(store)
     assert {name: good("get", store, name) for name in files} == files

@@ -123,7 +123,7 @@ BUGS = {
         Edit("hammer2_plain.vote:outranks", "error_of(cluster, rival)", "cluster.member(rival).error"),
         Edit("hammer2_plain.vote:decide", "error_of(cluster, focus)", "cluster.member(focus).error"),
     ],
-    "setflush": [Edit("hammer2_plain.accessors:sound_members", "error_of(cluster, slot)", "chain.error")],
+    "setflush": [Edit("hammer2_plain.accessors:error_free_members", "error_of(cluster, slot)", "chain.error")],
     "load_async": [Edit("hammer2_plain.loading:sources", "cluster.focus is None", "False")],
 }
 """The bugs that the cases of each operation must find."""

@@ -58,7 +58,7 @@ class Counter(RuleBasedStateMachine):
         assert self.total <= 20 or self.fault not in ("teardown", "interrupt")
 
 
-class SoundCounter(Counter):
+class CorrectCounter(Counter):
     fault = ""
 
 
@@ -122,7 +122,7 @@ def campaign_of(*options):
 
 @pytest.mark.slow
 def test_a_kept_failure_is_reported_and_the_other_machines_run(monkeypatch):
-    monkeypatch.setitem(MACHINES, "vote", f"{__name__}:SoundCounter")
+    monkeypatch.setitem(MACHINES, "vote", f"{__name__}:CorrectCounter")
     [command] = campaign_of("--machine=resolve", "--rounds=1")["failing"]
     later = campaign_of("--machine=vote", "--rounds=2")
     assert (later["status"], later["failing"], later["runs"]) == (1, [command], {"vote": 2 * RUNS["vote"]})
@@ -130,7 +130,7 @@ def test_a_kept_failure_is_reported_and_the_other_machines_run(monkeypatch):
 
 @pytest.mark.slow
 def test_a_machine_that_fails_drops_out_and_the_others_use_the_time(monkeypatch):
-    monkeypatch.setitem(MACHINES, "vote", f"{__name__}:SoundCounter")
+    monkeypatch.setitem(MACHINES, "vote", f"{__name__}:CorrectCounter")
     turns = []
 
     def generate(turn, _seconds):
@@ -153,15 +153,15 @@ def test_a_choice_of_machines_is_named_in_the_last_line_and_in_json(monkeypatch)
 
 
 @pytest.fixture
-def sound_machines(monkeypatch):
+def correct_machines(monkeypatch):
     for name in MACHINES:
-        monkeypatch.setitem(MACHINES, name, f"{__name__}:SoundCounter")
+        monkeypatch.setitem(MACHINES, name, f"{__name__}:CorrectCounter")
         monkeypatch.setitem(RUNS, name, 2)
         monkeypatch.delitem(PLAYERS, name, raising=False)
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("sound_machines")
+@pytest.mark.usefixtures("correct_machines")
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
@@ -174,7 +174,7 @@ def test_make_fuzz_runs_the_2015_code_unless_a_machine_is_named(options, expecte
     assert campaign_of("--rounds=1", *options)["runs"].keys() == expected
 
 
-@pytest.mark.usefixtures("sound_machines")
+@pytest.mark.usefixtures("correct_machines")
 def test_make_fuzz_leaves_pytest_arguments_their_meaning(monkeypatch):
     selections = []
     monkeypatch.setattr(
@@ -186,7 +186,7 @@ def test_make_fuzz_leaves_pytest_arguments_their_meaning(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.usefixtures("sound_machines")
+@pytest.mark.usefixtures("correct_machines")
 def test_make_fuzz_names_the_machines_that_it_left_out_and_still_replays_their_failures(monkeypatch):
     passed = CliRunner().invoke(main, ["fuzz", "--original-by-default", "--rounds=1", "--jobs=1"])
     assert passed.exit_code == 0

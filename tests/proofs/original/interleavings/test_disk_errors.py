@@ -110,7 +110,7 @@ def test_an_error_excuses_no_refusal_once_its_node_is_in_sync_again(machine):
             machine.check()
 
 
-def test_the_mark_of_a_sound_master_is_no_excuse(machine, monkeypatch):
+def test_the_mark_of_an_error_free_master_is_no_excuse(machine, monkeypatch):
     """The vote of a lock counts the client's own marks as errors, so another check must find a needless one."""
     monkeypatch.setattr("hammer2_cluster.original.contracts._met_by_runner", lambda *_: frozenset())
     with injected(Edit("hammer2_cluster.original.marks:Progress._to_mark", "return marks", "return marks | {2}")):

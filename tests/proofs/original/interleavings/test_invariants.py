@@ -130,7 +130,7 @@ CASES = {
         (after(*SNAPSHOT, nodes=(OLD, OLD, KEEPER._replace(tid=2))), after(*SNAPSHOT, nodes=(OLD, OLD, KEEPER))),
     ],
     "a_sound_quorum_serves_every_request": [
-        (after(Answer(Reply.REFUSED, 0, sound_masters={0})), after(Answer(Reply.REFUSED, 0, sound_masters={0, 1}))),
+        (after(Answer(Reply.REFUSED, 0, able_masters={0})), after(Answer(Reply.REFUSED, 0, able_masters={0, 1}))),
         (after(locks=WAITING, nodes=RESYNCING), after(locks=WAITING)),
         (after(locks=[READER, WAITING_READER], nodes=LATE), after(locks=[READER, WAITING_READER])),
         (after(locks=[lock(0, 0), WAITING_READER]), after(locks=[READER, WAITING_READER])),

@@ -228,7 +228,7 @@ def test_an_operation_may_not_shrink_the_quorum():
         ("touched", "edit", THREE, mark_rules.ALIKE),
         ("nodes - took if took else set()", "edit", SLAVE, mark_rules.UNDAMAGED),
         ("nodes - took", "create", SLAVE, mark_rules.ONLY_WRITES),
-        ("nodes - {min(took)} if took else touched", "edit", THREE, mark_rules.SOUND_STAYS),
+        ("nodes - {min(took)} if took else touched", "edit", THREE, mark_rules.WRITERS_STAY),
     ],
 )
 def test_each_rule_of_the_marks_can_fail(wrong, step, world, rule):

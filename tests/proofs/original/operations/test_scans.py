@@ -1,4 +1,4 @@
-"""A scan serves every key that a sound majority has, whichever other elements are damaged."""
+"""A scan serves every key that an error-free majority has, whichever other elements are damaged."""
 
 from itertools import product
 

@@ -83,8 +83,8 @@ def test_injected_verdict_bug_is_detected(
     changed: Changed,
     detected: Callable[..., bool],
 ) -> None:
-    sound = implemented.choose
-    monkeypatch.setattr(implemented, "choose", lambda *given: changed(sound(*given)))
+    correct = implemented.choose
+    monkeypatch.setattr(implemented, "choose", lambda *given: changed(correct(*given)))
     assert name_in_words(detected) in compared(model, states).refuted
 
 

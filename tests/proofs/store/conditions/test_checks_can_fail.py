@@ -16,7 +16,7 @@ from hammer2_proofs.store.conditions.steps import Breach, BreachError, Steps
 
 pytestmark = pytest.mark.slow
 
-SOUND = "overwrite/target/current,current,current"
+INTACT = "overwrite/target/current,current,current"
 LAGGING = "overwrite/target/current,current,behind"
 TWO_FULL = "overwrite/target/current,current-full,current-full"
 TWO_BLANK = "overwrite/target/current,current-blank,current-blank"
@@ -61,8 +61,8 @@ def test_a_wrong_result_is_noticed(result):
 @pytest.mark.parametrize(
     ("state", "name", "nodes", "breach"),
     [
-        (SOUND, BYSTANDER, (0, 1), None),
-        (SOUND, BYSTANDER, (0, 1, 2), Breach.LOSS),
+        (INTACT, BYSTANDER, (0, 1), None),
+        (INTACT, BYSTANDER, (0, 1, 2), Breach.LOSS),
         (TWO_BLANK, BYSTANDER, (0,), Breach.LOSS),
         ("overwrite/target/current,current-absent,current-absent", BYSTANDER, (0,), Breach.LOSS),
         (LAGGING, TARGET, (2,), None),
@@ -82,12 +82,12 @@ def test_content_that_was_saved_with_rescue_may_go():
 
 
 def test_the_user_may_remove_an_intact_file_and_advice_may_not():
-    assert breach_of(steps_in(SOUND).take, calls.remove(BYSTANDER)) is None
-    assert breach_of(steps_in(SOUND).take_advised_removal, calls.remove(BYSTANDER)) is not None
+    assert breach_of(steps_in(INTACT).take, calls.remove(BYSTANDER)) is None
+    assert breach_of(steps_in(INTACT).take_advised_removal, calls.remove(BYSTANDER)) is not None
 
 
 def test_a_refused_change_must_not_end_reads():
-    steps = steps_in(SOUND)
+    steps = steps_in(INTACT)
 
     def perform(_):
         steps.disks.absent = {1, 2}
@@ -99,7 +99,7 @@ def test_a_refused_change_must_not_end_reads():
 @pytest.mark.parametrize(
     ("state", "call", "messages", "breaches"),
     [
-        (SOUND, calls.put("a"), ["node 1 is full"], [Breach.UNAVAILABLE]),
+        (INTACT, calls.put("a"), ["node 1 is full"], [Breach.UNAVAILABLE]),
         ("overwrite/target/current-data,current-data,current-data", calls.put("a"), ["node 1"], [Breach.UNAVAILABLE]),
         ("overwrite/target/ahead-data,current,current-full", calls.put("a"), ["node 2 is full"], []),
         ("overwrite/target/ahead-data,current,current-full", calls.put("a"), ["run resync"] * 9, [Breach.DEAD_END]),
@@ -132,7 +132,7 @@ def test_a_refusal_needs_a_reason_and_advice_that_helps(monkeypatch, state, call
 
 def test_another_exception_is_a_failure(monkeypatch):
     monkeypatch.setattr(Cluster, "listing", lambda _: 1 // 0)
-    assert [failure.breach for failure in trial.failures_in(parse(SOUND))] == [Breach.CRASH]
+    assert [failure.breach for failure in trial.failures_in(parse(INTACT))] == [Breach.CRASH]
 
 
 def test_advice_concerns_the_node_that_it_names():

@@ -368,10 +368,10 @@ class NodeSet:
 
     def readmit_evicted(self) -> None:
         """For a repair: mount anew if a node is out only for being slow, or because another client had its lock."""
-        if sound := [
+        if evicted := [
             node for node, queue in self.queues.items() if queue.state in (NodeState.EVICTED, NodeState.LOCKED_OUT)
         ]:
-            self.readmit(sound)
+            self.readmit(evicted)
 
     # ---- eviction
 
@@ -409,8 +409,8 @@ class NodeSet:
         queues = self.queues
         members = [Member(takes_writes=False)] * MAXCLUSTER
         for number, queue in queues.items():
-            is_sound = queue.state in (NodeState.UP, NodeState.LOCKED_OUT)
-            members[number] = Member(takes_writes=is_sound, keeps_up=queue.silent_seconds < timing.LATE_SECONDS)
+            takes_writes = queue.state in (NodeState.UP, NodeState.LOCKED_OUT)
+            members[number] = Member(takes_writes=takes_writes, keeps_up=queue.silent_seconds < timing.LATE_SECONDS)
         masters = self._masters or len(queues)
         return node < masters and not may_go_on_without(tuple(members), masters, node)
 

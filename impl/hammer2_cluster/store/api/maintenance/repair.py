@@ -284,17 +284,17 @@ class Repair:
                 reports[node] = report._replace(in_step=False, why=objection)
         not_replaced = self._not_replaced(result.checked)
         media = self._connection.media
-        sound = [report.node for report in reports if report.in_step and report.node in not_replaced]
+        intact = [report.node for report in reports if report.in_step and report.node in not_replaced]
         self._connection.nodes.unmount()
         self._connection.warnings.clear()  # those of earlier turns; the reports replace them
         media.note(
             notes.UNREADABLE,
             {number: result.problems[number] for number in result.problems.keys() & not_replaced},
-            sound,
+            intact,
         )
         for topic in (notes.CAUSES, notes.UNWRITABLE):
             media.note(topic, {}, [report.node for report in self._reports if report.in_step])
-        for number in sound:
+        for number in intact:
             media.retire(number)
         for number, cause in unmerged.items():
             why = "; ".join(filter(None, [f"its writes are not merged: {cause}", reports[number].why]))

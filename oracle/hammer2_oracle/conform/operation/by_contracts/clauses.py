@@ -66,7 +66,7 @@ NEW_IDS: Final = Clause("no two snapshots get the same id", "A port may draw its
 MARK_FIRST: Final = Clause(
     "a node is marked before its member is unlocked",
     "If a write marks a node, it does so before it unlocks that node's member of an argument. "
-    "Otherwise another thread could lock the member, and read it as sound. "
+    "Otherwise another thread could lock the member, and read it as error-free. "
     "A successful `create` is exempt: it keeps a quorum locked, and learns only after the unlock that it stands.",
 )
 OF_EVERY_PORT: Final = (ENDS, ENDS_NORMALLY, RIGHT_FORM, KNOWN_OBJECTS, RIGHT_ARGUMENTS)

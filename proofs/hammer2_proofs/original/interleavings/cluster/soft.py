@@ -42,11 +42,11 @@ def soft_write(
 
 
 def merge(
-    cluster: reference.ReferenceCluster, client: int, node: int, sound_masters: frozenset[int], *, halfway: bool
+    cluster: reference.ReferenceCluster, client: int, node: int, able_masters: frozenset[int], *, halfway: bool
 ) -> list[Answer]:
     """Read the quorum's files under a lock, which decides all earlier commits, and then merge."""
     if cluster.locks or any(other.state is NodeState.RESYNCING for other in cluster.nodes):
-        sound_masters = frozenset()  # a merge does not wait
+        able_masters = frozenset()  # a merge does not wait
     answers = []
     planned_failures, planned_cuts = cluster.planned_failures, cluster.planned_cuts  # they are meant for the merge
     cluster.cancel_planned_failures()
@@ -55,7 +55,7 @@ def merge(
             before = _state_of(directory.entries())
             answers += [Answer(Reply.GRANTED, client, before.content, is_final=True), Answer(Reply.RELEASED, client)]
     except NoQuorumError, UnknownOutcomeError, WouldBlockError:
-        return [*answers, Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
+        return [*answers, Answer(Reply.REFUSED, client, able_masters=able_masters)]
     finally:
         for failing, phase in planned_failures.items():
             cluster.fail(failing, during=phase)
@@ -64,9 +64,9 @@ def merge(
     try:
         conflicts = cluster.merge(node, client, halfway=halfway)
     except UnknownOutcomeError:
-        return [*answers, Answer(Reply.MERGE_UNKNOWN, None, Merge(node, before), sound_masters=sound_masters)]
+        return [*answers, Answer(Reply.MERGE_UNKNOWN, None, Merge(node, before), able_masters=able_masters)]
     except NoQuorumError, WouldBlockError:
-        return [*answers, Answer(Reply.REFUSED, client, sound_masters=sound_masters)]
+        return [*answers, Answer(Reply.REFUSED, client, able_masters=able_masters)]
     except StoreError, DamagedError:
         if not is_down_or_faulted(cluster, node):
             raise

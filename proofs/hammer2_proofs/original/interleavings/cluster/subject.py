@@ -27,7 +27,7 @@ class _Request:
 
     lock: reference.Lock
     target: Target
-    sound_masters: frozenset[int]
+    able_masters: frozenset[int]
     """The masters that were in sync when it was requested or granted, and have not failed since."""
     reported: LockState = LockState.WAITING
     last_reply: Reply = Reply.RELEASED
@@ -67,10 +67,10 @@ class ReferenceSubject:
         self._check_read_only_locks()
         failed = [*self.look_again().nodes_in(NodeState.FAILED), *self._seen.faulted]
         for request in self._requests.values():
-            request.sound_masters = request.sound_masters.difference(failed)
+            request.able_masters = request.able_masters.difference(failed)
             if request.retained in failed:  # the crash has struck inside a call, which has ended the lock
-                request.sound_masters = frozenset()
-        direct = [answer._replace(sound_masters=answer.sound_masters.difference(failed)) for answer in answers]
+                request.able_masters = frozenset()
+        direct = [answer._replace(able_masters=answer.able_masters.difference(failed)) for answer in answers]
         return [*direct, *self._ended_locks(), *self._granted_locks({*failed} - {*failed_before})]
 
     def observe(self) -> Observation:
@@ -117,14 +117,14 @@ class ReferenceSubject:
                 read_only.check_members(self._cluster, request.lock)
                 if request.retained is not None and request.lock.retained is None:
                     read_only.check_loss(self._cluster, request.retained)
-                    request.sound_masters = frozenset()  # no master can serve it any more
+                    request.able_masters = frozenset()  # no master can serve it any more
                 request.retained = request.lock.retained
 
     def _request(self, client: int, target: Target, call: Callable[..., reference.Lock]) -> Answer | None:
         try:
             lock = call(client, queue=True)
         except NoQuorumError:
-            return Answer(Reply.REFUSED, client, sound_masters=self._masters_in_sync())
+            return Answer(Reply.REFUSED, client, able_masters=self._masters_in_sync())
         self._requests[client] = _Request(lock, target, self._masters_in_sync())
         return None
 
@@ -172,9 +172,9 @@ class ReferenceSubject:
             is_in_sync = self._cluster.resync(node, halfway=halfway)
         except NoQuorumError:
             mounted_masters = frozenset(self._seen.masters).intersection(self._cluster.mounted_nodes)
-            return Answer(Reply.REFUSED, None, sound_masters=mounted_masters)
+            return Answer(Reply.REFUSED, None, able_masters=mounted_masters)
         if is_unhindered and not is_in_sync and self._cluster.nodes[node].state is not NodeState.FAILED:
-            return Answer(Reply.REFUSED, None, sound_masters=self._masters_in_sync())
+            return Answer(Reply.REFUSED, None, able_masters=self._masters_in_sync())
         return None
 
     def _soft_write(self, client: int, node: int, data: bytes, from_memory: bool = False) -> list[Answer]:
@@ -222,7 +222,7 @@ class ReferenceSubject:
             yield
         except WouldBlockError:
             if self._blocked_nodes().intersection(self._seen.nodes_in(NodeState.RESYNCING)):
-                self._requests[client].sound_masters = frozenset()
+                self._requests[client].able_masters = frozenset()
             raise
 
     # ---- the rules on the directory. Each also applies its change to the last listing, which gives the expected one.
@@ -313,7 +313,7 @@ class ReferenceSubject:
                 reply = Reply.UNKNOWN if isinstance(error, UnknownOutcomeError) else Reply.REFUSED
             else:
                 raise error
-            answers.append(Answer(reply, client, None, request.target, request.sound_masters - self._blocked_nodes()))
+            answers.append(Answer(reply, client, None, request.target, request.able_masters - self._blocked_nodes()))
         return answers
 
     def _granted_locks(self, crashed: set[int]) -> list[Answer]:
@@ -324,7 +324,7 @@ class ReferenceSubject:
             if request.reported is LockState.WAITING:
                 request.reported = LockState.HELD
                 has_no_member = isinstance(request.lock, reference.ReadOnlyLock) and request.lock.retained is None
-                request.sound_masters = frozenset() if crashed and has_no_member else self._masters_in_sync()
+                request.able_masters = frozenset() if crashed and has_no_member else self._masters_in_sync()
                 is_final = not lock.shared  # only a session decides an open commit, and a reader may need none
                 answers.append(Answer(Reply.GRANTED, lock.client, lock.content, lock.target, is_final=is_final))
         return answers

@@ -88,7 +88,7 @@ class ImplementationSubject:
         self._masters: Final = masters
         self._locks: Final[dict[int, Lock]] = {}
         self._running: Final = set(range(masters))
-        self._sound: Final = set(range(masters))
+        self._in_sync: Final = set(range(masters))
         """The nodes that have met no fault since they were last known to be up to date."""
         self._just_resynced: int | None = None
         self._disturbed: Final = set[int]()
@@ -104,7 +104,7 @@ class ImplementationSubject:
         """See ``Subject``."""
         answers = self._answers_to(step)
         if self.injector.is_active:  # only safety is required
-            self._sound.clear()
+            self._in_sync.clear()
             self._just_resynced = None
             self._disturbed.update(range(self._masters))
         if self._is_disturbed:  # for example, a node that was cut off deposes a leader
@@ -114,7 +114,7 @@ class ImplementationSubject:
     def _answers_to(self, step: Step) -> list[Answer]:
         arguments = dict(step.arguments)
         client = arguments.get("client")
-        sound_masters = self._masters_that_must_serve(client, shared=arguments.get("shared", False))
+        able_masters = self._masters_that_must_serve(client, shared=arguments.get("shared", False))
         self._just_resynced = None
         try:
             answers: list[Answer] = getattr(self, f"_{step.rule}")(**arguments)
@@ -125,17 +125,17 @@ class ImplementationSubject:
                 self._locks.pop(client, None)
             reply = Reply.REFUSED
             if isinstance(error, UnknownOutcomeError):
-                self._sound.clear()
+                self._in_sync.clear()
                 reply = Reply.UNKNOWN
                 self.unknown_commits += step.rule == "unlock" and client in self._writers
-            failure = Answer(reply, client, sound_masters=sound_masters, refusal=Refusal(_call_of(step), error))
+            failure = Answer(reply, client, able_masters=able_masters, refusal=Refusal(_call_of(step), error))
             return [failure._replace(may_leave_traces=step.rule == "unlock" and self._is_disturbed)]
         return answers
 
     def observe(self) -> Observation:
         """See ``Subject``."""
         locks = tuple(self._locks[client] for client in sorted(self._locks))
-        seen = _without_disks(self._masters, frozenset(self._running), frozenset(self._sound), locks)
+        seen = _without_disks(self._masters, frozenset(self._running), frozenset(self._in_sync), locks)
         if Feature.DISKS in self.offers:
             seen = Observation(
                 tuple(self._with_disk(number, node.state) for number, node in enumerate(seen.nodes)), locks
@@ -190,7 +190,7 @@ class ImplementationSubject:
     def _fail(self, node: int, during: None) -> list[Answer]:  # noqa: ARG002 - it has no phases
         self._call("fail", node)
         self._running.discard(node)
-        self._sound.discard(node)
+        self._in_sync.discard(node)
         self._let_locks_end()  # any node may be the one that a lock depends on
         return []
 
@@ -201,11 +201,11 @@ class ImplementationSubject:
         return []
 
     def _resync(self, node: int, halfway: bool) -> list[Answer]:  # noqa: ARG002 - its copies take one step
-        if node not in self._sound:  # the others may hear of its return only now
+        if node not in self._in_sync:  # the others may hear of its return only now
             self._let_locks_end()
         self._call("resync", node)
         if not self._locks:  # the commit of an earlier lock may leave the node out
-            self._sound.add(node)
+            self._in_sync.add(node)
             self._disturbed.discard(node)
             self._just_resynced = node
         return []
@@ -214,7 +214,7 @@ class ImplementationSubject:
         self._call("restart")
         answers = [Answer(Reply.RELEASED, client) for client in self._locks]
         self._locks.clear()
-        self._sound.clear()
+        self._in_sync.clear()
         return answers
 
     def _inject(self, **arguments: Any) -> list[Answer]:  # noqa: ANN401 - the injector checks them
@@ -240,7 +240,7 @@ class ImplementationSubject:
 
     def _masters_that_must_serve(self, client: int | None, *, shared: bool) -> frozenset[int]:
         is_reader = self._locks[client].shared if client in self._locks else shared
-        masters = frozenset(self._sound)
+        masters = frozenset(self._in_sync)
         for lock in self._locks.values():
             if lock.client != client and not (is_reader and lock.shared):
                 return frozenset()
@@ -255,12 +255,12 @@ class ImplementationSubject:
 
 @lru_cache(maxsize=1 << 12)  # the same few recur, and each keeps what was derived from it
 def _without_disks(
-    masters: int, running: frozenset[int], sound: frozenset[int], locks: tuple[Lock, ...]
+    masters: int, running: frozenset[int], in_sync: frozenset[int], locks: tuple[Lock, ...]
 ) -> Observation:
     def state_of(node: int) -> NodeState:
         if node not in running:
             return NodeState.FAILED
-        return NodeState.IN_SYNC if node in sound else NodeState.OUT_OF_SYNC
+        return NodeState.IN_SYNC if node in in_sync else NodeState.OUT_OF_SYNC
 
     return Observation(tuple(Node(PfsType.MASTER, state_of(node)) for node in range(masters)), locks)
 

@@ -260,7 +260,7 @@ class Client:
             topology.create, None, self.directory, None, FILE_KEY, 0, BrefType.INODE, INODE_BYTES, 0
         )
         if error and any(self._file_keys(node) for node in self._quorum - self._struck_nodes - set(left_behind)):
-            raise violation("a_failed_create_is_undone", "a sound master keeps the new entry")
+            raise violation("a_failed_create_is_undone", "an error-free master keeps the new entry")
         self._expect_success(error, self.file)
         self._check_file_keys([FILE_KEY])
 
@@ -315,4 +315,4 @@ class Client:
 
     def _refusal(self) -> Answer:
         self.release()
-        return Answer(Reply.REFUSED, None, sound_masters=self._quorum - self._struck_nodes)
+        return Answer(Reply.REFUSED, None, able_masters=self._quorum - self._struck_nodes)

@@ -1,7 +1,7 @@
 """The rules by which a run with late nodes must match the program's sequential runs.
 
-The *reference* is the sequential run without faults. A node is *sound* if it has had no fault, and the reference has
-trusted it so far. A run with bad answers is also compared with the sequential run that gets the same ones.
+The *reference* is the sequential run without faults. A node is *faultless* if it has had no fault, and the reference
+has trusted it so far. A run with bad answers is also compared with the sequential run that gets the same ones.
 """
 
 from collections.abc import Collection, Iterable
@@ -78,7 +78,7 @@ class Comparison:
         self._matching = 0
         """The number of first calls that have had the reference's results."""
 
-    def _sound(self, run: LateRun) -> frozenset[int]:
+    def _faultless(self, run: LateRun) -> frozenset[int]:
         return self._reference[len(run.calls) - 1].in_sync - run.faulty
 
     def _can_decide(self, run: LateRun, nodes: Collection[int]) -> bool:
@@ -88,7 +88,7 @@ class Comparison:
         return len(self._masters.intersection(nodes)) >= run.needed()
 
     def _must_match(self, run: LateRun) -> bool:
-        return not run.faulty or self._can_decide(run, self._sound(run))
+        return not run.faulty or self._can_decide(run, self._faultless(run))
 
     # ---- calls
 
@@ -111,7 +111,7 @@ class Comparison:
         elif call.result != expected.result:
             detail = f"{call.result}, expected {expected.result}"
             if call.result == FAILED:
-                run.demand(not self._must_match(run), "A call fails only without a sound majority", detail)
+                run.demand(not self._must_match(run), "A call fails only without a faultless majority", detail)
             else:
                 is_explained = has_the_results_of(self._sequential.records_with(run.bad_answers_given), run)
                 run.demand(is_explained and not self._must_match(run), "A call returns the right result", detail)
@@ -121,7 +121,7 @@ class Comparison:
                 self._check_wait(run)
 
     def _check_failure(self, run: LateRun) -> None:
-        """Bad answers of different nodes can leave no sound majority, although each call still has a majority.
+        """Bad answers of different nodes can leave no faultless majority, although each call still has a majority.
 
         A stale master leaves if it is late, but can help a sequential ``parent`` to its majority. So none may be stale.
         """
@@ -152,7 +152,7 @@ class Comparison:
         is_of_super_roots = any(cluster.pmp is None for cluster in call.given)
         if self._soft and call.name == "load_async" and call.given[0].focus is None:
             return
-        prompt = self._sound(run).difference(run.slow.nodes)
+        prompt = self._faultless(run).difference(run.slow.nodes)
         rule = "No call waits for a node that the majority does not need"
         run.demand(is_of_super_roots or not self._can_decide(run, prompt), rule, f"nodes {sorted(run.awaited)}")
 
@@ -175,7 +175,7 @@ class Comparison:
         if (written := run.calls[number].written) is not None:
             self._check_write(run, written, facts)
         if self._must_match(run):
-            self._check_sound_nodes(run, facts, trusted)
+            self._check_faultless_nodes(run, facts, trusted)
 
     def _check_failed_members(self, run: LateRun, trusted: list[frozenset[int]]) -> None:
         """A failed read is left to the vote: a member that has left unlocks its chain, so the next lock reads again."""
@@ -228,23 +228,23 @@ class Comparison:
         ids = {bytes((chain.data or run.model.stored(chain))[CLID.start : FSID.stop]) for chain in snapshots}
         run.demand(len(ids) <= 1, "A snapshot has one filesystem id and one cluster id on all nodes")
 
-    def _check_sound_nodes(self, run: LateRun, facts: list[frozenset[Fact]], trusted: list[frozenset[int]]) -> None:
+    def _check_faultless_nodes(self, run: LateRun, facts: list[frozenset[Fact]], trusted: list[frozenset[int]]) -> None:
         number = len(run.calls) - 1
         record = self._reference[number]
-        sound = self._sound(run)
+        faultless = self._faultless(run)
         for nodes, expected in zip(trusted, record.trusted, strict=False):
-            missing = sound & expected - nodes
-            if run.faulty and len(self._masters & sound & expected) < run.needed():
+            missing = faultless & expected - nodes
+            if run.faulty and len(self._masters & faultless & expected) < run.needed():
                 missing &= self._soft  # only they are trusted without a quorum
-            run.demand(not missing, "A sound node stays a member", f"nodes {sorted(missing)}")
+            run.demand(not missing, "A faultless node stays a member", f"nodes {sorted(missing)}")
         nodes_to_compare = set(range(len(facts))) - run.faulty
         if record.call.name == EDIT:  # only the focus has the edit, and that may be on another node in the reference
             nodes_to_compare.discard(rdata(run.calls[number].given[0]).hmp)
             record = self._reference[number - 1]
         for node in nodes_to_compare:
-            if node in sound:
+            if node in faultless:
                 wrong = facts[node] ^ record.facts[node]
-                rule = "A sound node ends as in the sequential run"
+                rule = "A faultless node ends as in the sequential run"
             else:
                 wrong = facts[node].difference(*(earlier.facts[node] for earlier in self._reference[: number + 1]))
                 wrong -= self._sequential.reference.first_facts[node]

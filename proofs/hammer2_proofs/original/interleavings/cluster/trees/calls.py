@@ -30,7 +30,7 @@ class Caller:
         while len(self._held) > held_before:
             self.lock.call(operations.unlock, self._held.pop())
 
-    def sound(self, cluster: Cluster | None) -> Cluster:
+    def focused(self, cluster: Cluster | None) -> Cluster:
         """Return a cluster that has a focus. Its node may have crashed since the last vote."""
         if cluster is not None and not cluster.error and cluster.focus is None:
             self.lock.call(operations.resolve, cluster)
@@ -40,7 +40,7 @@ class Caller:
 
     def hold(self, cluster: Cluster | None) -> Cluster:
         """Take over a locked cluster."""
-        self._held.append(self.sound(cluster))
+        self._held.append(self.focused(cluster))
         return self._held[-1]
 
     def write(self, operation: Callable[..., Any], *arguments: object) -> None:
@@ -50,7 +50,7 @@ class Caller:
 
     def start_at(self, table: Cluster) -> Cluster:
         """Return a parent for a search."""
-        return self.hold(self.lock.call(operations.lookup_init, self.sound(table), self.flags & Lookup.SHARED))
+        return self.hold(self.lock.call(operations.lookup_init, self.focused(table), self.flags & Lookup.SHARED))
 
     def search[Result](self, table: Cluster, under: Callable[[Cluster], Result]) -> tuple[Cluster, Result]:
         """Run a search under a new parent, and return both.
@@ -62,7 +62,7 @@ class Caller:
             nodes_before = self._count_nodes()
             result = under(parent)
             if not parent.error or parent.pmp is not None or self._count_nodes() == nodes_before:
-                return self.sound(parent), result
+                return self.focused(parent), result
 
     def _count_nodes(self) -> int:
         return sum(item.chain is not None for item in self.lock.cluster.array)
@@ -85,9 +85,9 @@ class Caller:
     def element_at(self, path: Path) -> Cluster:
         """Return the element at a path, which may be the live root or the super-root."""
         if path == (ROOT,):
-            return self.sound(self.lock.cluster)
+            return self.focused(self.lock.cluster)
         if not path:
-            root = self.sound(self.lock.cluster)
+            root = self.focused(self.lock.cluster)
             if self.lock.shared:  # ``parent`` would leave it locked exclusively
                 root = self.start_at(root)
             return self.hold(self.lock.call(operations.parent, root))
@@ -117,7 +117,7 @@ def _make_part(caller: Caller, change: Change, before: Element, after: Element) 
             element = caller.element_at(path)
             if caller.lock.call(operations.modify_ip, Inode(0, vp=False), element, 0) is None:
                 raise NoQuorumError("modify_ip has reported an error")
-            caller.write(operations.setmethod_check, caller.sound(element), argument)
+            caller.write(operations.setmethod_check, caller.focused(element), argument)
         case "resize":
             caller.write(operations.resize, None, *caller.find(path), argument, 0)
         case "delete":
@@ -143,7 +143,7 @@ def _create(caller: Caller, path: Path, new: Element, supplied: Cluster | None) 
     parent, _ = caller.look_up(path)
     fields = path[-1], new.keybits, new.type, len(new.data), _flags_for(new)
     error, created = caller.lock.call(operations.create, None, parent, supplied, *fields)
-    return caller.sound(None if error else created)
+    return caller.focused(None if error else created)
 
 
 def _edit(caller: Caller, cluster: Cluster, old: bytes, new: bytes) -> None:

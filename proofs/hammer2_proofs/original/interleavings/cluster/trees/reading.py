@@ -44,7 +44,7 @@ def live_tree_under(lock: Lock) -> Element:
 
 
 def _read(caller: Caller, cluster: operations.Cluster, above: Path) -> contents.Element:
-    focus = deref(caller.sound(cluster).focus)
+    focus = deref(caller.focused(cluster).focus)
     path = (*above, focus.bref.key)
     element = contents.Element.of(focus.bref, bytes(deref(focus.data)), is_live_root=path == (ROOT,))
     if element.type != BrefType.INODE or is_direct(deref(element.content)):
@@ -60,7 +60,7 @@ def _scan(caller: Caller, table: operations.Cluster, path: Path) -> tuple[conten
         found, key = call(operations.lookup, parent, 0, 0, KEY_MAX, caller.flags)
         while found is not None:
             elements.append(_read(caller, found, path))
-            found, key = call(operations.next, parent, caller.sound(found), key, 0, KEY_MAX, caller.flags)
+            found, key = call(operations.next, parent, caller.focused(found), key, 0, KEY_MAX, caller.flags)
         return tuple(elements)
 
     with caller.unlocking():

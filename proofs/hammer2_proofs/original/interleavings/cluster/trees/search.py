@@ -165,7 +165,7 @@ class Run:
             self.cluster.reconnect(node)
 
     def require_health(self) -> None:
-        """Require that all nodes are in sync, equal and sound."""
+        """Require that all nodes are in sync, equal and intact."""
         cluster = self.cluster
         if any(node.state is not NodeState.IN_SYNC for node in cluster.nodes):
             raise violation(HEALING, f"the nodes are {cluster.nodes}")

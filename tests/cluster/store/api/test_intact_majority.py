@@ -1,4 +1,4 @@
-"""A sound majority always has a way forward, and keeps the last good copy of a snapshot."""
+"""An intact majority always has a way forward, and keeps the last good copy of a snapshot."""
 
 import random
 
