@@ -51,7 +51,7 @@ def agreeing(roster: Roster, voters: set[int], answers: tuple[Hashable, ...], he
     return {i for i in voters if is_majority(roster, helpers | {j for j in voters if answers[j] == answers[i]})}
 
 
-def sound(slots: tuple[Slot, ...]) -> set[int]:
+def error_free(slots: tuple[Slot, ...]) -> set[int]:
     """Return the members that have answered, and have no error."""
     return {i for i, slot in enumerate(slots) if slot.present and slot.error == 0}
 
@@ -84,7 +84,7 @@ def validated(view: View, semantics: Semantics) -> set[int]:
     believed = trusted(view.slots, view.roster.nmasters, semantics)
     if believed or not view.flags & ClusterFlag.RDHARD or has_one_that_decides_alone(view.slots):
         return believed
-    rest = {i for i in sound(view.slots) if view.slots[i].type in AT_THE_QUORUM and view.slots[i].tid == view.tid}
+    rest = {i for i in error_free(view.slots) if view.slots[i].type in AT_THE_QUORUM and view.slots[i].tid == view.tid}
     return rest if view.late and is_majority(view.roster, rest | view.late) else set()
 
 
@@ -155,7 +155,7 @@ def confirmed(slots: tuple[Slot, ...], elements: tuple[Hashable, ...], modified:
 
     A modified chain has no tid until its flush, so it neither confirms nor is confirmed.
     """
-    settled = sound(slots) - modified
+    settled = error_free(slots) - modified
     caches = {i for i in settled if slots[i].type == PfsType.CACHE and retained in settled}
     current = {i for i in caches if elements[i] == elements[retained] and slots[i].tid == slots[retained].tid}
     return current | {i for i, _ in enumerate(slots) if i == retained}
@@ -183,7 +183,7 @@ def is_decided(roster: Roster, slots: tuple[Slot, ...], answers: tuple[Hashable,
 
 def is_majority_decided(roster: Roster, slots: tuple[Slot, ...], answers: tuple[Hashable, ...], late: set[int]) -> bool:
     """Return whether a majority has given the same answer at the same tid without an error, or no longer can."""
-    voters = sound(slots)
+    voters = error_free(slots)
     ballots = tuple((answers[i], slot.tid) for i, slot in enumerate(slots))
     if agreeing(roster, voters, ballots, set()):
         return True
@@ -228,7 +228,9 @@ def is_in_sync(view: View, states: tuple[Hashable, ...], member: Slot, state: Ha
         return False
     if member.type not in AT_THE_QUORUM or not view.flags & ClusterFlag.RDHARD:  # no step depends on its tid
         return True
-    masters = {i for i in sound(view.slots) if view.slots[i].type == PfsType.MASTER and view.slots[i].tid == view.tid}
+    masters = {
+        i for i in error_free(view.slots) if view.slots[i].type == PfsType.MASTER and view.slots[i].tid == view.tid
+    }
     return member.tid == view.tid and (member.type == PfsType.SLAVE or any(states[i] == state for i in masters))
 
 

@@ -43,9 +43,7 @@ def require_functions(package: Path, names: Iterable[str]) -> None:
     """Raise Unfit unless the imported copy has these functions, each of which is named with its module."""
     for module, _, name in (each.partition(".") for each in names):
         if not hasattr(import_module(f"{PACKAGE}.{module}"), name):
-            advice = (
-                "if the copy is of an earlier release, write a new one with: hammer2-cluster harness plain FOLDER"
-            )
+            advice = "if the copy is of an earlier release, write a new one with: hammer2-cluster harness plain FOLDER"
             raise Unfit(package / f"{module}.py", 1, f"the function {name} is missing; {advice}")
 
 
