@@ -104,15 +104,23 @@ def test_a_copy_without_an_operation_of_the_theorem_is_refused(tmp_path):
         Proof(edited_copy(tmp_path, {"file": "topology.py", "old": "def move(", "new": "def shift("}))
 
 
+BEYOND_THE_BOUNDS = {name: edit for name, edit in WRONG_COPIES.items() if edit.get("nodes", 3) > 3} | {
+    "an-ascent-leaves-a-reference-behind": {
+        "file": "ascent.py",
+        "old": "carry_references(below, cparent, slot, block)",
+        "new": "carry_references(below, cparent, slot, directory)",
+    }
+}
+
+
 @pytest.mark.parametrize(
     "name",
     [
-        name if name == "unlock-releases-six-slots" else pytest.param(name, marks=pytest.mark.long)
-        for name, edit in WRONG_COPIES.items()
-        if edit.get("nodes", 3) > 3
+        name if name.startswith(("unlock", "an-ascent")) else pytest.param(name, marks=pytest.mark.long)
+        for name in BEYOND_THE_BOUNDS
     ],
 )
-def test_a_mistake_beyond_the_default_bound_is_refuted_by_the_machine(name, tmp_path):
-    proof = Proof(edited_copy(tmp_path, WRONG_COPIES[name]))
-    assert proof.run_machine() is ExitStatus.DIFFER
-    assert "run.take(" in proof.answers[-1].detail
+def test_a_mistake_beyond_the_default_bounds_is_refuted_by_a_test(name, tmp_path):
+    proof = Proof(edited_copy(tmp_path, BEYOND_THE_BOUNDS[name]))
+    assert proof.run_tests() is ExitStatus.DIFFER
+    assert "Reproduce with:" in proof.answers[-1].explanation[-1]

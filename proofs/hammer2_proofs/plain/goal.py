@@ -19,6 +19,8 @@ class Kind(Enum):
     """A decorator of a copy is no weaker than the original's."""
     INDUCTION = "induction"
     """A step keeps the theorem on sequences of calls, and its invariant."""
+    TEST = "test"
+    """A run beyond the bounds of that theorem. It has an answer only if it fails."""
 
 
 class Goal(NamedTuple):
@@ -69,6 +71,6 @@ class Answer:
         lines = [self.statement, *self.detail.splitlines()]
         if self.status is Status.REFUTED and self.kind is Kind.INDUCTION:
             lines.insert(1, "Python has executed this program, which breaks the rule in its first line:")
-        elif self.status is Status.REFUTED:
+        elif self.status is Status.REFUTED and self.kind is not Kind.TEST:
             lines.insert(1, "z3 found this counterexample, and Python has executed it:")
         return [f"    {line}" for line in lines if line]

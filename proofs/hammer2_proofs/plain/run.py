@@ -19,9 +19,9 @@ from hammer2_proofs.plain.copies import require_functions
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Answer, Goal, Kind
 from hammer2_proofs.plain.sequences import steps
+from hammer2_proofs.plain.testing import SHIPPED_CALLERS, Request, failure_of
 from hammer2_proofs.plain.votes import goals as votes
 from hammer2_proofs.support.garbage import rare_garbage_collection
-from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
@@ -32,7 +32,6 @@ FEW_SLOTS: Final = 4
 """Most mistakes show here, within seconds."""
 FEW_NODES: Final = 3
 """The same for the induction, which takes no more by default."""
-MACHINE_RUNS: Final = 300
 QUERY_SECONDS: Final = 120
 """The CPU time for one query."""
 STATUS: Final = {Status.PROVED: ExitStatus.AGREE, Status.REFUTED: ExitStatus.DIFFER}
@@ -151,23 +150,17 @@ class Proof:
                 raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
             return answer, induction.reached
 
-    def run_machine(self) -> ExitStatus:
-        """Test the clusters that are too large for the induction's bound. Only a failure gives an answer."""
-
-        def counterexample(_seconds: float) -> str | None:
-            from hammer2_proofs.plain.sequences import checks, program  # noqa: PLC0415 - they must see the copy
-
-            try:
-                checks.run_machine(DEFAULT_SEED, MACHINE_RUNS)
-            except program.Broken as broken:
-                return str(broken)
-            return None
-
-        statement = "z3 has proved small clusters, and the state machine has tested larger ones."
-        with self._port.imported():
-            goal = Goal("a larger cluster", THEOREM, statement, PLACE, Kind.INDUCTION, counterexample, ())
-            answer = self._answer(goal, MAXCLUSTER)
-        return ExitStatus.AGREE if answer.status is Status.PROVED else self.record(answer, set())
+    def run_tests(self) -> ExitStatus:
+        """Test what the induction leaves out: larger clusters, and indirect blocks. Only a failure gives an answer."""
+        for request in (Request(self.folder, "machine"), Request(self.folder, "tree", callers=SHIPPED_CALLERS)):
+            if report := failure_of(request):
+                statement = "z3 has proved the theorem within its bounds, but this run goes beyond them."
+                place = f"test --only {request.only}"
+                answer = Answer(
+                    "the copy", "a test", statement, place, Kind.TEST, MAXCLUSTER, Status.REFUTED, 0, report
+                )
+                return self.record(answer, set())
+        return ExitStatus.AGREE
 
     def require_all_operations(self) -> None:
         """After a pass, raise Unfit unless a proved run has entered each operation of the theorem in this copy."""
@@ -179,7 +172,7 @@ class Proof:
 
     def theorems(self, slots: int) -> list[Answer]:
         """Return the answers on the votes and the marks for one number of slots."""
-        others = Kind.STRENGTH, Kind.INDUCTION
+        others = Kind.STRENGTH, Kind.INDUCTION, Kind.TEST
         return [answer for answer in self.answers if answer.slots == slots and answer.kind not in others]
 
     def not_proved(self) -> Iterator[str]:

@@ -111,10 +111,19 @@ def _unfit(request: Request, error: BaseException) -> Unfit:
     return Unfit(from_here(file), line, f"{type(error).__name__}: {error}".partition("\n")[0])
 
 
-def _run(request: Request, number: int) -> None:
+def failure_of(request: Request) -> str | None:
+    """Run a part that has one piece in this process. Return the report of its failure, if it has one."""
+    try:
+        _run(request, 0, lambda _line: None)
+    except NotPassed as failure:
+        return str(failure)
+    return None
+
+
+def _run(request: Request, number: int, show: Callable[[str], None] = print) -> None:
     try:
         with _checks(request) as checks:
-            print(checks[number]())
+            show(checks[number]())
     except NotPassed:
         raise
     except BaseException as error:  # noqa: BLE001 - an edited copy can raise anything

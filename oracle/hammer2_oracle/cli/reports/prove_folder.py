@@ -53,9 +53,9 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
                     proved_slots = size
             else:
                 proof.require_all_operations()
-                if nodes < most:
-                    announce(f"testing up to {most} nodes")
-                    status = proof.run_machine()
+                if slots is None:
+                    announce("testing larger clusters, and indirect blocks")
+                    status = proof.run_tests()
     except KeyboardInterrupt:
         raise KeyboardInterrupt(
             f"proved for up to {proved_slots} slots" if proved_slots else "nothing is proved"
@@ -88,7 +88,8 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         if last.kind is Kind.INDUCTION and last.status is Status.REFUTED:
             screen.line(how_to_run_on(folder))
         options = ["--slots", str(most)] * (slots is not None) + ["--timeout", f"{proof.timeout:g}"] * bool(timeout)
-        screen.line(f"Reproduce with: {pasted('prove', '--source', from_here(str(folder)), *options)}")
+        if last.kind is not Kind.TEST:  # a test has printed a quicker command
+            screen.line(f"Reproduce with: {pasted('prove', '--source', from_here(str(folder)), *options)}")
         return status
     theorems = proof.theorems(most)
     _show_functions(screen, theorems)
@@ -98,8 +99,10 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         for line in wrap(f"Only tested, and not proved: {', '.join(not_proved)}", WIDTH, subsequent_indent="    "):
             screen.line(line)
         screen.line(f"Test it with: {pasted('test', from_here(str(folder)))}, and with conform")
-    if nodes < most:
-        screen.line(f"Clusters of {nodes + 1} to {most} nodes were only tested; to prove them, add --slots {most}")
+    if slots is None:
+        screen.line(
+            f"Only tested in random runs: indirect blocks, and {nodes + 1} to {most} nodes; --slots proves more"
+        )
     verdict = f"the theorem on sequences of calls is proved for up to {counted(nodes, 'node')} and any {KEYS} keys, and"
     verdict += f" {len(theorems)} on votes and marks for up to {counted(most, 'slot')}, in {seconds:.0f} CPU-seconds"
     screen.line("; ".join([verdict, *map(str, restrictions)]), "bold green")
