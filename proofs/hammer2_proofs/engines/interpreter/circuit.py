@@ -181,13 +181,15 @@ def solve(conditions: Iterable[Condition], seconds: float, options: Z3Options = 
 
 def first_possible(known: list[Condition], cases: list[Condition], seconds: float) -> int | None:
     """Return the position of the first case that can hold, or None. Each query builds on the earlier ones."""
-    solver = _solver_for(known, EXCLUDING, cases)
+    solver, facts = _solver_for(known, EXCLUDING, cases), {*known}
     for position, case in enumerate(cases):
+        if -case in facts:  # most parts of a state are the same before and after a step
+            continue
         if search(solver, seconds, _literal(case)) is not None:  # perhaps only for fractions
-            excluded = [-each for each in cases[:position]]
-            if solve([*known, *excluded, case], seconds):
+            if solve([*sorted(facts), case], seconds):
                 return position
         solver.add(_literal(-case))
+        facts.add(-case)
     return None
 
 
