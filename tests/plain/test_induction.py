@@ -3,9 +3,9 @@
 from contextlib import suppress
 
 import pytest
+from click import ClickException
 
 from hammer2_proofs.engines.smt.obligations import Status
-from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.run import KEYS, Case, Proof, cases_for
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
@@ -26,7 +26,9 @@ IN_CI = {
 def answer_on(folder, edit):
     nodes = edit.get("nodes", 3)
     case = Case(nodes, edit.get("family", "hard"), edit["step"], keys=KEYS if nodes <= 3 else 1)
-    return Proof(edited_copy(folder, edit)).induct(case)[0]
+    proof = Proof(edited_copy(folder, edit))
+    proof.run_induction([case], in_parallel=False)
+    return proof.answers[-1]
 
 
 @pytest.mark.parametrize(
@@ -49,7 +51,7 @@ def test_only_a_harmless_rewrite_is_proved(name, tmp_path):
     if name.startswith("harmless"):
         assert answer_on(tmp_path, edit).status is Status.PROVED
     else:
-        with suppress(Unfit):
+        with suppress(ClickException):
             assert answer_on(tmp_path, edit).status is Status.REFUTED
 
 
@@ -69,7 +71,7 @@ def test_an_invariant_that_is_only_too_weak_leaves_a_copy_undecided(tmp_path):
 @pytest.mark.parametrize("line", ["disks.lost.discard(slot)", "disks.time = 0", "disks.disconnect(slot)"])
 def test_a_copy_that_touches_the_record_of_the_nodes_is_refused(line, tmp_path):
     old = "        error = disks.sync("
-    with pytest.raises(Unfit, match="chain layer"):
+    with pytest.raises(ClickException, match="chain layer"):
         answer_on(
             tmp_path, {"file": "failures.py", "old": old, "new": f"        {line}\n{old}", "step": "flush", "nodes": 1}
         )
@@ -82,7 +84,7 @@ def test_a_check_that_would_change_the_state_is_refused(tmp_path):
         "old": "        members = {}\n",
         "new": "        members = {}\n        self.error = 0\n",
     }
-    with pytest.raises(Unfit, match="during a check"):
+    with pytest.raises(ClickException, match="during a check"):
         answer_on(tmp_path, edit | {"step": "disconnect", "nodes": 1})
 
 
@@ -90,7 +92,7 @@ def test_no_pass_is_possible_before_the_proof_has_reached_each_operation():
     proof = Proof(PLAIN_PORT)
     *others, move = (case for case in cases_for([1]) if case.family == "hard")
     assert proof.run_induction(others) is ExitStatus.AGREE
-    with pytest.raises(Unfit, match=r"topology\.move"):
+    with pytest.raises(ClickException, match=r"topology\.move"):
         proof.require_all_operations()
     assert proof.run_induction([move]) is ExitStatus.AGREE
     proof.require_all_operations()
@@ -100,7 +102,7 @@ def test_no_pass_is_possible_before_the_proof_has_reached_each_operation():
 
 
 def test_a_copy_without_an_operation_of_the_theorem_is_refused(tmp_path):
-    with pytest.raises(Unfit, match="move is missing"):
+    with pytest.raises(ClickException, match="move is missing"):
         Proof(edited_copy(tmp_path, {"file": "topology.py", "old": "def move(", "new": "def shift("}))
 
 

@@ -7,8 +7,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import groupby
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
@@ -27,6 +28,9 @@ from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
 from hammer2_proofs.support.workers import in_workers
 from hammer2_spec.vocabulary import MAXCLUSTER
+
+if TYPE_CHECKING:
+    from hammer2_proofs.plain.induction.proof import Induction
 
 FEW_SLOTS: Final = 4
 """Most mistakes show here, within seconds."""
@@ -51,6 +55,11 @@ class Case(NamedTuple):
     family: str
     step: str
     keys: int = KEYS
+
+    @property
+    def nodes(self) -> str:
+        """The nodes in words."""
+        return counted(self.slots, f"{self.family} node")
 
 
 def cases_for(sizes: Iterable[int]) -> list[Case]:
@@ -107,48 +116,52 @@ class Proof:
             goal.function, goal.theorem, goal.statement, goal.place, goal.kind, slots, status, seconds, detail
         )
 
-    def run_induction(self, cases: list[Case], announce: Callable[[str], object] = lambda _: None) -> ExitStatus:
-        """Prove goals of the induction on all cores. They rest on the contracts that ``run`` proves. Raises Unfit."""
-        with closing(in_workers(self._induct_or_cause, cases, None)) as results:
-            for case in cases:
-                announce(f"{case.step}, on {counted(case.slots, f'{case.family} node')}")
-                result = next(results)
-                if isinstance(result, str):
-                    raise click.ClickException(result)
-                if status := self.record(*result):
-                    return status
+    def run_induction(
+        self, cases: list[Case], announce: Callable[[str], object] = lambda _: None, *, in_parallel: bool = True
+    ) -> ExitStatus:
+        """Prove goals of the induction. They rest on the contracts that ``run`` proves. Raises Unfit."""
+        for _, alike in groupby(cases, lambda case: case._replace(step="")):
+            group = [*alike]
+            with self._port.imported(), scope(), rare_garbage_collection():
+                induct = partial(self._induct, self._induction_for(group[0]))
+                with closing(in_workers(induct, group, None) if in_parallel else (induct(x) for x in group)) as results:
+                    for case in group:
+                        announce(f"{case.step}, on {case.nodes}")
+                        result = next(results)
+                        if isinstance(result, str):
+                            raise click.ClickException(result)
+                        if status := self._record(*result):
+                            return status
         return ExitStatus.AGREE
 
-    def record(self, answer: Answer, covered: set[tuple[str, int]]) -> ExitStatus:
-        """Add the result of a goal, and return its status."""
+    def _record(self, answer: Answer, reached: set[tuple[str, int]]) -> ExitStatus:
         self.answers.append(answer)
-        self.covered |= covered
-        self.reached |= covered
+        self.covered |= reached
+        self.reached |= reached
         return STATUS.get(answer.status, ExitStatus.UNDECIDED)
 
-    def _induct_or_cause(self, case: Case) -> tuple[Answer, set[tuple[str, int]]] | str:
+    def _induction_for(self, case: Case) -> "Induction":
+        port = self._port
         try:
-            return self.induct(case)
+            from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
+
+            return Induction(case.slots, case.keys, case.family, port, self.reached)
+        except (ImportError, AttributeError, TypeError) as error:
+            raise click.ClickException(f"{port.package}: the theorem cannot use this copy: {error}") from None
+        except Refused as refused:
+            raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
+
+    def _induct(self, induction: "Induction", case: Case) -> tuple[Answer, set[tuple[str, int]]] | str:
+        """Return the answer to a goal and the functions that are reached, or else the cause of a refusal."""
+        statement = f"z3 has examined the step {case.step} on {case.nodes}."
+        goal = Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, partial(induction.prove, case.step), ())
+        try:
+            with scope():
+                return self._answer(goal, case.slots), induction.reached
+        except Refused as refused:
+            return self._port.outside_the_dialect(refused.file, refused.line, refused.cause).message
         except click.ClickException as error:
             return error.message
-
-    def induct(self, case: Case) -> tuple[Answer, set[tuple[str, int]]]:
-        """Return the answer to a goal of the induction, and the lines that it covers. Raises Unfit."""
-        port = self._port
-        statement = f"z3 has examined the step {case.step} on {counted(case.slots, f'{case.family} node')}."
-        with port.imported(), scope(), rare_garbage_collection():
-            try:
-                from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
-
-                induction = Induction(case.slots, case.keys, case.family, port)
-            except (ImportError, AttributeError, TypeError) as error:
-                raise click.ClickException(f"{port.package}: the theorem cannot use this copy: {error}") from None
-            try:
-                prove = partial(induction.prove, case.step)
-                answer = self._answer(Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, prove, ()), case.slots)
-            except Refused as refused:
-                raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
-            return answer, induction.reached
 
     def run_tests(self) -> ExitStatus:
         """Test what the induction leaves out: larger clusters, and indirect blocks. Only a failure gives an answer."""
@@ -159,7 +172,7 @@ class Proof:
                 answer = Answer(
                     "the copy", "a test", statement, place, Kind.TEST, MAXCLUSTER, Status.REFUTED, 0, report
                 )
-                return self.record(answer, set())
+                return self._record(answer, set())
         return ExitStatus.AGREE
 
     def require_all_operations(self) -> None:

@@ -1,7 +1,7 @@
 """Run ``hammer2-cluster prove --source FOLDER`` on a copy of the plain port, and print the results."""
 
 import json
-import time
+import os
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -35,7 +35,7 @@ SUMMARY: Final = (
 
 def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool, verbose: bool) -> ExitStatus:
     """Prove a few slots first, where a mistake shows soonest. By default, only the votes then take all."""
-    started = time.process_time()
+    started = _cpu_seconds()
     most, nodes = slots or MAXCLUSTER, slots or FEW_NODES
     proof = Proof(folder, timeout or QUERY_SECONDS)
     status, proved_slots = ExitStatus.AGREE, 0
@@ -63,7 +63,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
 
     restrictions = [Restriction(f"only up to {counted(most, 'slot')}", f"--slots {most}")] * (most < MAXCLUSTER)
     not_proved = None if status else [*proof.not_proved()]
-    seconds = time.process_time() - started + sum(each.seconds for each in proof.answers if each.kind is Kind.INDUCTION)
+    seconds = _cpu_seconds() - started
     if as_json:
         report = {"source": str(folder), "semantics": listed(REPAIRED), "slots": most, "status": status}
         report |= {"nodes": nodes, "keys": KEYS}
@@ -107,6 +107,11 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
     verdict += f" {len(theorems)} on votes and marks for up to {counted(most, 'slot')}, in {seconds:.0f} CPU-seconds"
     screen.line("; ".join([verdict, *map(str, restrictions)]), "bold green")
     return status
+
+
+def _cpu_seconds() -> float:
+    """Return the time of this process and of its finished workers."""
+    return sum(os.times()[:4])
 
 
 def _stages(slots: int, nodes: int) -> Iterator[tuple[int, list[Case] | None]]:

@@ -13,7 +13,6 @@ from hammer2_proofs.engines.interpreter.circuit import Condition, Model, Undecid
 from hammer2_proofs.engines.interpreter.runs import Ending
 from hammer2_proofs.engines.interpreter.values import Value, concrete
 from hammer2_proofs.plain.induction.states import Template
-from hammer2_proofs.plain.sequences.checks import DIRECTORY_SCOPES, RUNS, run_machine, run_search, search_directories
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.invariant import check_invariant
 from hammer2_proofs.plain.sequences.media import DIRECTORIES, KINDS
@@ -56,17 +55,19 @@ class Counterexample:
 
     def report(self, conditions: list[Condition], seconds: float) -> str:
         """Return the report on a program that breaks the theorem. Raises Undecided if none is found."""
+        from hammer2_proofs.plain.sequences import checks  # noqa: PLC0415 - Hypothesis warns if it is older than a fork
+
         model = solve([*conditions, *self.template.real()], seconds)
         try:
             if model is None:
                 lines = [f"{self.ending.cause}, but only for contents or tids that no disk can hold"]
             else:
                 lines = self._executed(model, conditions)
-            run_search(("MM", "SM", "sm", "mm"), "INODE")
-            run_machine(DEFAULT_SEED, RUNS)
-            for scope in DIRECTORY_SCOPES:
-                search_directories(*scope)
-            run_search(("MMM",))
+            checks.run_search(("MM", "SM", "sm", "mm"), "INODE")
+            checks.run_machine(DEFAULT_SEED, checks.RUNS)
+            for scope in checks.DIRECTORY_SCOPES:
+                checks.search_directories(*scope)
+            checks.run_search(("MMM",))
         except Broken as broken:
             return str(broken)
         verdict = "No program from the start was found to fail. The invariant may only be too weak for this copy."

@@ -38,6 +38,7 @@ from hammer2_proofs.plain.sequences.steps import STEPS, is_possible
 from hammer2_proofs.plain.sequences.theorem import Client
 
 START: Final = "start"
+NO_CHANGE: Final = "a change during a check of the theorem"
 COVERAGE_SLOTS: Final = 2
 """Two nodes reach every function that more would, and cost little."""
 
@@ -45,19 +46,21 @@ COVERAGE_SLOTS: Final = 2
 class Induction:
     """The proof for so many places and nodes of one family: masters and slaves, or soft masters and soft slaves."""
 
-    def __init__(self, slots: int, places: int, family: str, port: Port) -> None:
+    def __init__(self, slots: int, places: int, family: str, port: Port, reached: set[tuple[str, int]]) -> None:
         self._slots, self._port = slots, port
         self._seconds = 0.0
-        self.reached: set[tuple[str, int]] = set()
-        """The file and the first line of each function of the port that a proved run enters."""
+        self.reached = reached
+        """The file and the first line of each function of the port that a proved run has entered so far."""
         self._new_template = partial(Template, Family[family.upper()], slots, places)
+        self._before = self._new_template().any_state()
         self._begin()
+        self._flaws = self._check(check_invariant, self._before)
+        """The ways in which the state before a step could lack the invariant."""
+        self._counted = self._interpreter.of_the_theorem
 
     def _begin(self) -> None:
         self._template = self._new_template()
-        # All templates have the same unknowns, so these are three copies of one state. The step changes the last.
-        self._before, self._assumed = (self._new_template().any_state() for _ in range(2))
-        self._after = self._template.any_state()
+        self._after = self._template.any_state()  # all templates have the same unknowns, so this is a copy to change
         self._chances: list[Chance] = []
         self._interpreter = Fenced({Nodes.happens: self._happens}, self._slots, self._port)
         # The goals on the votes prove the contracts of these functions. Their bodies run here too.
@@ -66,47 +69,55 @@ class Induction:
     def prove(self, name: str, seconds: float) -> str | None:
         """Prove the start or a step. Return None, or a program that breaks the theorem. Raises Undecided."""
         self._seconds = seconds
-        if name == "resync":  # z3 is several times faster if it knows the node
-            for node in range(self._slots):
-                if program := self._prove_step(name, [node]):
-                    return program
-                self._begin()
+        if name == START:
+            self._prove_start()
             return None
-        if name != START:
+        for node in range(self._slots) if name == "resync" else [None]:  # z3 is much faster if it knows that node
+            self._begin()
             parameters = [*inspect.signature(STEPS[name]).parameters][1:]
-            return self._prove_step(name, [*map(self._template.any_argument, parameters)])
+            arguments = [*map(self._template.any_argument, parameters)] if node is None else [node]
+            if program := self._prove_step(name, arguments):
+                return program
+        return None
+
+    def _prove_start(self) -> None:
+        self._begin()
         if solve([a_lemma_fails(self._slots)], self._seconds):
             raise AssertionError("a lemma on quorums is false")
+        if not solve(self._template.starts(), self._seconds):
+            raise AssertionError("the proof would be vacuous, because there is no start")
         client = adopted(self._new_template().any_start(), {})
         endings = self._check(check_invariant, client) + misfits(self._before, client, "client")
         if found := self._first(self._template.starts(), endings):
             raise Undecided(f"the start lacks the invariant: {found.cause}")
-        return None
 
     def _prove_step(self, name: str, arguments: list[Value]) -> str | None:
         step, template, after = STEPS[name], self._template, self._after
 
         # Assume that the check of the invariant has none of its endings, and that the step is possible.
         known: list[Condition] = []
-        for ending in self._check(check_invariant, self._assumed):
+        for ending in self._flaws:
             if isinstance(ending, Refusal):  # it must not exclude a state, as an assertion does
                 self._first(known, [ending])
             known.append(-ending.when)
-        endings, [(_, is_allowed)] = self._call(is_possible, self._assumed, name, *arguments)
+        with self._interpreter.watching(NO_CHANGE):
+            endings, [(_, is_allowed)] = self._call(is_possible, self._before, name, *arguments)
         known.append(either(self._interpreter.truth(is_allowed), *[ending.when for ending in endings]))
-        if not solve(known, self._seconds):  # such a proof would be vacuous
-            raise AssertionError("no state has the invariant")
+        if self._slots == 1 and not solve(known, self._seconds):  # on more nodes, the same steps are possible
+            raise AssertionError("the proof would be vacuous, because no state allows this step")
 
         # Do as ``Run.step`` does, and check the invariant again. The lemmas are about the sets that these runs count.
         self._interpreter.visited.clear()
         endings += self._call(step, after, *arguments)[0]
-        visits = [visit for visit in self._interpreter.visited if visit[:2] in self._port.entries]
+        unreached = self._port.entries.keys() - self.reached
+        visits = [visit for visit in self._interpreter.visited if visit[:2] in unreached]
         endings += self._check(Client.check, after) + self._call(Nodes.begin_step, after.nodes)[0]
         endings += self._check(check_invariant, after) + misfits(self._before, after, "client")
+        self._interpreter.of_the_theorem |= self._counted
         known += self._interpreter.lemmas([is_master for is_master, _ in self._before.masters.entries])
         found = self._first(known, endings)
         if found is None:
-            if self._slots <= COVERAGE_SLOTS:
+            if visits and self._slots <= COVERAGE_SLOTS:
                 self._note_the_reached_lines(known, visits)
             return None
         # Ask for a run that gets as far as this ending.
@@ -138,7 +149,7 @@ class Induction:
 
     def _check(self, check: Any, client: Value) -> list[Ending]:
         """If a check changed the state, the next step would begin in one that no check has seen."""
-        with self._interpreter.watching("a change during a check of the theorem"):
+        with self._interpreter.watching(NO_CHANGE):
             return self._call(check, client)[0]
 
     def _call(self, function: Any, *arguments: Value) -> tuple[list[Ending], Items]:

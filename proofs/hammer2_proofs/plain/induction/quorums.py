@@ -41,22 +41,22 @@ class Counting(Interpreter):
     def __init__(self, stubs: Mapping[Any, Callable[..., Value]], slots: int) -> None:
         super().__init__(stubs)
         self._slots = slots
-        self._of_the_theorem: dict[Slots, None] = {}
+        self.of_the_theorem: dict[Slots, None] = {}
         self._of_the_port: dict[Slots, None] = {}
 
     def length(self, leaf: Value) -> Value:
         """Return ``len(leaf)``."""
         if kind_of(leaf) in (set, dict) and len(leaf.entries) == self._slots:
-            counted = self._of_the_theorem if self.frame.file == theorem.__file__ else self._of_the_port
+            counted = self.of_the_theorem if self.frame.file == theorem.__file__ else self._of_the_port
             counted[tuple(when for when, _ in leaf.entries)] = None
         return super().length(leaf)
 
     def lemmas(self, masters: Slots) -> Iterator[Condition]:
         """Relate the sets that the theorem has counted to each other, and to those that the port has counted."""
-        pairs = [*combinations(self._of_the_theorem, 2)]
+        pairs = [*combinations(self.of_the_theorem, 2)]
         for one, other in pairs:
             yield large_parts_meet(one, other, masters)
-        for one, other in [*pairs, *product(self._of_the_theorem, self._of_the_port)]:
+        for one, other in [*pairs, *product(self.of_the_theorem, self._of_the_port)]:
             yield both(a_part_is_no_larger(one, other), a_part_is_no_larger(other, one))
 
 
