@@ -158,11 +158,10 @@ def _taking_the_locks(client: Any) -> Iterator[Step]:
 
     number, key = client.nodes.places[client.place]
     if _needs_the_kept_file(client):
-        lacking = client.unlisted if client.is_found else client.unkept
-        yield Step("lock_directory", (number,), failing(Fault.LIST, lacking))
+        yield Step("lock_directory", (number,), failing(Fault.LIST, client.unkept))
         yield Step("look_up", (key, key), failing(Fault.LOAD, client.unread if client.is_found else set()))
         yield from [Step("delete")] * client.is_deleted
-        yield from UNLOCK * (not client.is_found)
+        yield from [Step("unlock_directory")] if client.is_found else UNLOCK
     if client.directory is not None:
         yield Step("lock_directory", (client.number,), failing(Fault.LIST, client.unlisted))
     if client.file is not None:

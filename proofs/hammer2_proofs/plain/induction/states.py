@@ -102,6 +102,7 @@ class Template(Unknowns):
         )
         client.number, client.place, client.content = self.one_of(*DIRECTORIES), self._any_place(), self._any_content()
         client.is_deleted, client.is_found, client.has_second_reference = (self._any_bool() for _ in range(3))
+        self._as_at_the_start += [options(each)[0][0] for each in (client.is_deleted, client.has_second_reference)]
         nodes.allocated = self.one_of(0, 1, 2, 3)
         for inode in nodes.inodes:
             inode.error = self.one_of(*ERRORS)

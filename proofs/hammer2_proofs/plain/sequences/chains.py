@@ -85,17 +85,17 @@ class Chains(Faults):
 
     def chain_ref(self, chain: Chain) -> None:
         """Add a reference."""
-        self._hold(self.record_of(chain), references=1, locks=0)
+        self.record_of(chain).hold(references=1, locks=0)
 
     def chain_drop(self, chain: Chain) -> None:
         """Release a reference."""
-        self._hold(self.record_of(chain), references=-1, locks=0)
+        self.record_of(chain).hold(references=-1, locks=0)
 
     def chain_lock(self, chain: Chain, how: int) -> None:
         """Lock a chain and read it. Locks may nest, and an error lasts until the last unlock."""
         assert not how & Resolve.SHARED, "an exclusive lock must not become a shared one"
         record = self.record_of(chain)
-        self._hold(record, references=0 if how & Resolve.NOREF else 1, locks=1)
+        record.hold(references=0 if how & Resolve.NOREF else 1, locks=1)
         if record.state is State.RETIRED:
             chain.error = Error.IO
         elif chain.data is None and not chain.error and how & Resolve.MASK != Resolve.NEVER:
@@ -105,7 +105,7 @@ class Chains(Faults):
         """Release a lock and a reference. The last lock moves modified data to the table."""
         record = self.record_of(chain)
         assert record.locks, "only a locked chain may be unlocked"
-        self._hold(record, references=-1, locks=-1)
+        record.hold(references=-1, locks=-1)
         if not record.locks:
             self._unload(record)
             chain.error = Error.IO if record.state is State.RETIRED else 0
@@ -140,7 +140,7 @@ class Chains(Faults):
         if file is None:
             file = self._new_file(slot, entries[place])
             self._put(file, directory, place)
-        self._hold(file, references=1, locks=0 if flags & Lookup.NOLOCK else 1)
+        file.hold(references=1, locks=0 if flags & Lookup.NOLOCK else 1)
         if file.locks and file.chain.data is None and not file.chain.error:
             self._load(file)
         return file.chain, self.places[place].key + 1
@@ -188,7 +188,7 @@ class Chains(Faults):
         chain = child.chain
         if chain is None:
             file = self._new_file(self._table(parent.chain).node, Entry(EMPTY, 0, is_modified=True))
-            self._hold(file, references=1, locks=1)
+            file.hold(references=1, locks=1)
             chain = file.chain
             chain.data = bytearray(self.block_of(EMPTY))
         self.chain_rename(parent, chain, flags, Blockref(key=key, keybits=keybits))
@@ -342,12 +342,6 @@ class Chains(Faults):
 
     def _files(self, slot: int) -> list[Record]:
         return [file for file in [self.older_files[slot], *self.new_files[slot]] if file is not None]
-
-    def _hold(self, record: Record, references: int, locks: int) -> None:
-        record.references += references
-        record.locks += locks
-        record.chain.refs, record.chain.locks = record.references, record.locks
-        assert record.references >= record.locks, "a lock must keep its reference"
 
     def _stored(self, slot: int, entry: Entry) -> bytes:
         return JUNK if slot in self.lost else entry.content

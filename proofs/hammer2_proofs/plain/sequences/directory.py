@@ -30,7 +30,7 @@ def look_up(client: Client, key_beg: int, key_end: int) -> None:
 
 
 def scan_on(client: Client, key_end: int) -> None:
-    """Go from a file that was found to the next one, also after a write or a delete."""
+    """Go from a file that was found to the next one, also after a write, a delete or a new lock of the directory."""
     previous, key_beg = client.file, client.nodes.places[client.place].key + 1
     client.file, key_next = lookups.next(client.nodes, client.directory, previous, 0, 0, key_end, flags=0)
     if client.file is None and client.has_second_reference:
@@ -150,7 +150,7 @@ def unlock(client: Client) -> None:
 def unlock_directory(client: Client) -> None:
     """Release the directory."""
     lookups.lookup_done(client.nodes, client.directory)
-    client.directory, client.is_found = None, False
+    client.directory = None
 
 
 def unlock_all(client: Client) -> None:

@@ -225,9 +225,6 @@ def check_file_lock(client: Client) -> None:
         elif chain is not None and chain.data is not None:
             assert not chain.flags & ChainFlag.MODIFIED, "junk must not be stored"
     if client.is_found:
-        assert client.directory is not None, "a scan needs its directory"
-        assert nodes.places[client.place].directory == client.number, "a scan stays in its directory"
-        assert client.sound & client.unkept <= client.unlisted, "a search must have asked each readable node"
         for node in sorted(file.members()):
             assert nodes.older_files[node].place == client.place, "the members of a scan must have one key"
             assert nodes.older_files[node].state is not State.RETIRED, "the members of a scan must not be retired"

@@ -99,3 +99,10 @@ class Record:
     state: State
     references: int = 0
     locks: int = 0
+
+    def hold(self, references: int, locks: int) -> None:
+        """Add to the counts, and show them in the chain."""
+        self.references += references
+        self.locks += locks
+        self.chain.refs, self.chain.locks = self.references, self.locks
+        assert self.references >= self.locks, "a lock must keep its reference"

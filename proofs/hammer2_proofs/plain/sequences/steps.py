@@ -46,7 +46,7 @@ def is_possible(client: Client, name: str, *arguments: int) -> bool:
         case "look_up" | "peek":
             is_allowed = has_directory and not has_file
         case "scan_on":
-            is_allowed = client.is_found
+            is_allowed = has_entry and client.is_found and asks_every_node(client, *arguments)
         case "lock_kept" | "forget":
             is_allowed = client.kept is not None and not has_file
         case "read" | "write" | "unlock":
@@ -66,6 +66,11 @@ def is_possible(client: Client, name: str, *arguments: int) -> bool:
         case _:
             is_allowed = True
     return is_allowed
+
+
+def asks_every_node(client: Client, key_end: int) -> bool:
+    """At the last key of its range, a scan does not ask a node that lacks the file, and may then find no quorum."""
+    return key_end > client.nodes.places[client.place].key or client.sound & client.unkept <= client.unlisted
 
 
 def is_free(client: Client, number: int, key: int) -> bool:
