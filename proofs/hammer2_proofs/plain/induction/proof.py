@@ -54,7 +54,7 @@ class Induction:
         self._new_template = partial(Template, Family[family.upper()], slots, places)
         self._before = self._new_template().any_state()
         self._begin()
-        self._flaws = self._check(check_invariant, self._before)
+        self._flaws = self._check(self._before)
         """The ways in which the state before a step could lack the invariant."""
         self._counted = self._interpreter.of_the_theorem
 
@@ -87,7 +87,7 @@ class Induction:
         if not solve(self._template.starts(), self._seconds):
             raise AssertionError("the proof would be vacuous, because there is no start")
         client = adopted(self._new_template().any_start(), {})
-        endings = self._check(check_invariant, client) + misfits(self._before, client, "client")
+        endings = self._check(client) + misfits(self._before, client, "client")
         if found := self._first(self._template.starts(), endings):
             raise Undecided(f"the start lacks the invariant: {found.cause}")
 
@@ -111,8 +111,8 @@ class Induction:
         endings += self._call(step, after, *arguments)[0]
         unreached = self._port.entries.keys() - self.reached
         visits = [visit for visit in self._interpreter.visited if visit[:2] in unreached]
-        endings += self._check(Client.check, after) + self._call(Nodes.begin_step, after.nodes)[0]
-        endings += self._check(check_invariant, after) + misfits(self._before, after, "client")
+        endings += self._call(Client.end_step, after)[0]
+        endings += self._check(after) + misfits(self._before, after, "client")
         self._interpreter.of_the_theorem |= self._counted
         known += self._interpreter.lemmas([is_master for is_master, _ in self._before.masters.entries])
         found = self._first(known, endings)
@@ -147,10 +147,10 @@ class Induction:
         self._chances.append(Chance(interpreter.path, self._template.bit(), fault, slot))
         return boolean(self._chances[-1].answer)
 
-    def _check(self, check: Any, client: Value) -> list[Ending]:
-        """If a check changed the state, the next step would begin in one that no check has seen."""
+    def _check(self, client: Value) -> list[Ending]:
+        """Check the theorem and the invariant. If that changed the state, the next step would lack a proof."""
         with self._interpreter.watching(NO_CHANGE):
-            return self._call(check, client)[0]
+            return self._call(Client.check, client)[0] + self._call(check_invariant, client)[0]
 
     def _call(self, function: Any, *arguments: Value) -> tuple[list[Ending], Items]:
         self._interpreter.failures = []

@@ -12,8 +12,7 @@ from hammer2_spec.vocabulary import CLUSTER_WROK, KEY_MAX, ChainFlag, Error, Pfs
 
 
 def check_invariant(client: Client) -> None:
-    """Check the theorem and its reasons, between two steps."""
-    client.check()
+    """Check the reasons, between two steps."""
     check_constants(client)
     check_disks(client)
     check_epochs(client)

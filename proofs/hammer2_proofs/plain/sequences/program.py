@@ -144,8 +144,8 @@ class Run:
         """Take exactly one step of the theorem, if it is possible, and check the theorem."""
         if is_possible(self.client, name, *arguments):
             STEPS[name](self.client, *arguments)
+            self.client.end_step()
             self.client.check()
-            self.nodes.begin_step()
 
 
 class Step(NamedTuple):

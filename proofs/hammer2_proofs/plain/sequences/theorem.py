@@ -73,30 +73,36 @@ class Client:
 
         self.keepers, self.electors = set(self.masters), set(self.masters)  # only invariant.py reads these quorums
 
+    def end_step(self) -> None:
+        """Check the record of a step, and clear it."""
+        nodes = self.nodes
+        assert nodes.unretired <= nodes.pfs.behind, "after a remount, a node's old chains must be retired"
+        for node, disk in enumerate(nodes.disks):
+            assert disk.time < nodes.time or disk.contents() == self.expected, "a flush must store what stands"
+            assert len(nodes.referenced_files(node)) <= 1, "no reference may be left"
+        nodes.begin_step()
+
     def check(self) -> None:
-        """This holds after each step. It calls no function of the port, and changes nothing."""
+        """This holds between any two steps. It calls no function of the port, and changes nothing."""
         nodes, marks = self.nodes, self.nodes.pfs.behind
         for node in nodes.slots:
             if node not in marks:
                 assert nodes.contents(node) == self.expected, "a node that lacks the last write must be marked"
-                assert node not in nodes.unretired, "after a remount, a node's old chains must be retired"
             assert node in self.sound or node in marks, "a node that is not sound must be marked"
             assert node not in self.sound or node not in marks, "a sound node must not be marked"
             self.check_leftovers(node)
         clusters = [cluster for cluster in (self.directory, self.file, self.kept) if cluster is not None]
         assert nodes.allocated == len(clusters), "exactly the client's clusters may be left"
         for disk in nodes.disks:
-            assert disk.time < nodes.time or disk.contents() == self.expected, "a flush must store what stands"
             for other in nodes.disks:
                 assert disk.tid != other.tid or disk.contents() == other.contents(), "a tid must have only one content"
 
     def check_leftovers(self, node: int) -> None:
         """Only the client's clusters hold locks and references."""
-        directories, files = self.nodes.directories[node], self.nodes.referenced_files(node)
+        directories, file = self.nodes.directories[node], self.nodes.older_files[node]
         assert sum(each.locks for each in directories) <= int(self.directory is not None), "no lock may be left"
         assert all(each.references == 1 + each.locks for each in directories), "no reference may be left"
-        assert len(files) <= 1, "no reference may be left"
-        for file in files:
+        if file is not None:
             assert file.locks <= int(self.file is not None), "no lock may be left"
             allowed = int(self.kept is not None) + file.locks + int(self.has_second_reference)
             assert file.references <= allowed, "no reference may be left"
