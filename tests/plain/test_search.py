@@ -89,12 +89,43 @@ def test_the_search_of_the_directories_refutes_a_wrong_copy(name, roles, tmp_pat
     exec(program_in(report), {})  # noqa: S102 - the program must pass on the port itself
 
 
-def test_a_step_that_is_not_possible_does_nothing_and_an_unknown_one_is_an_error():
+def test_a_printed_run_shows_what_a_step_has_changed_and_the_faults_that_had_no_chance():
     run = Run()
-    run.take("delete")
-    assert run.nodes.time == 1
-    with pytest.raises(ValueError, match="no step"):
-        run.take("unlink")
+    before = str(run)
+    run.take("delete")  # nothing is locked
+    assert (run.allows("delete"), str(run)) == (False, before)
+    run.take("flush", faults=[(0, "flush fails", 1), (1, "load fails", 1)])
+    assert ("not sound" in str(run), "flush fails" in str(run), "load fails" in str(run)) == (True, False, True)
+
+
+@pytest.mark.parametrize(
+    "start",
+    [
+        *({"roles": roles} for roles in ("", "MX", "SS", "Mm", "Ms", "M" * 9)),
+        *({"places": places} for places in ([], [(2, 0)], [(0, 1), (0, 0)], [(0, 0), (0, 0)], [(0, -1)])),
+        *({"file_type": "data"}, {"nmasters": -1}),
+    ],
+    ids=str,
+)
+def test_a_start_that_the_theorem_does_not_cover_is_refused_by_name(start):
+    with pytest.raises(ValueError, match=next(iter(start))):
+        Run(**start)
+
+
+@pytest.mark.parametrize(
+    "step", [("flsh",), ("resync", 3), ("lock_directory", -1), ("write", 7), ("move", 1), ("create", 5)], ids=str
+)
+def test_a_mistyped_step_is_refused_by_name(step):
+    with pytest.raises(ValueError, match=step[0]):
+        Run().take(*step)
+
+
+@pytest.mark.parametrize(
+    "fault", [(0, "flush fail", 1), (3, "flush fails", 1), (0, "flush fails", 0), (0, "flush fails"), 0], ids=str
+)
+def test_a_mistyped_fault_is_refused(fault):
+    with pytest.raises(ValueError, match="fault"):
+        Run().take("flush", faults=[fault])
 
 
 @pytest.mark.slow

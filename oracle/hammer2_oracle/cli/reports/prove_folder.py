@@ -28,8 +28,8 @@ WIDTH: Final = 100
 SUMMARY: Final = (
     "in any order of lock, search, write, create, delete, move, failure, flush, resync and restart, with one client "
     "and two directories: a search finds exactly the entries that stand, a read returns the last write, a restart "
-    "keeps whatever a successful flush has stored, a call succeeds exactly if a quorum is sound, and no lock or "
-    "reference is left over"
+    "keeps whatever a successful flush has stored, a lock, search, write or flush succeeds exactly if a quorum is "
+    "sound and readable, and no lock or reference is left over"
 )
 
 

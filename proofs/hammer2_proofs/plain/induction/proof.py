@@ -106,7 +106,7 @@ class Induction:
         if self._slots == 1 and not solve(known, self._seconds):  # on more nodes, the same steps are possible
             raise AssertionError("the proof would be vacuous, because no state allows this step")
 
-        # Do as ``Run.step`` does, and check the invariant again. The lemmas are about the sets that these runs count.
+        # Do as ``Run._step`` does, and check the invariant again. The lemmas are about the sets that these runs count.
         self._interpreter.visited.clear()
         endings += self._call(step, after, *arguments)[0]
         unreached = self._port.entries.keys() - self.reached

@@ -279,6 +279,8 @@ def end_all_or_nothing(client: Client, tried: set[int], error: int, call: str) -
     took = takers(client, tried, error, call)
     if error:
         excuse_the_others(client, tried)
+        for node in sorted(client.sound):
+            assert client.nodes.contents(node) == client.expected, f"a refused {call} must be undone"
     else:
         client.sound = took
     return not error

@@ -7,6 +7,7 @@ from typing import Any, Final, NamedTuple
 from hammer2_proofs.plain.sequences import directory
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.media import EPOCH, JUNK, KINDS, PLACES, ROOT, Disk, Kind, Place
+from hammer2_proofs.plain.sequences.mistakes import require_faults, require_start, require_step
 from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_proofs.plain.sequences.steps import STEPS, is_possible
 from hammer2_proofs.plain.sequences.theorem import Client
@@ -29,6 +30,7 @@ LETTERS: Final = 250
 STEP_SECONDS: Final = 5
 """The CPU time for one step, which takes milliseconds unless it has an endless loop."""
 LEGEND: Final = "# A fault is (node, kind, n), and comes at its nth chance in that step. A disk's error is node + 1."
+ENDING: Final = "It ends in this state, where 1/5 #3 is the file with key 5 in directory 1, and content 3:"
 
 Plan = tuple[tuple[int, str, int], ...]
 """The faults of one step. (1, "disconnects", 2) says that node 1 disconnects at its second chance to do so."""
@@ -69,6 +71,10 @@ class PlannedNodes(Nodes):
             self.chances.append(chance)
         return chance in self.plan
 
+    def has_offered(self, slot: int, fault: str, chance: int) -> bool:
+        """Return whether the step has come to this chance."""
+        return self._counts.get((slot, fault), 0) >= chance
+
     def store(self, slot: int, disk: Disk) -> None:
         """Note the write."""
         self.written.add(slot)
@@ -78,9 +84,10 @@ class PlannedNodes(Nodes):
 class Run:
     """A client of the plain port, and its nodes in memory.
 
-    In ``roles``, M is a master and S a slave; m and s are soft ones. The files are of the type DATA, INODE or LARGE,
-    which is a data block of twice the size. ``places`` has each directory and key that a file can have, in ascending
-    order. Directory 0 is the root, and directory 1 is below it. At the start, only the first place has a file.
+    In ``roles``, M is a master and S a slave; m and s are soft ones, which cannot be mixed with the others. The files
+    are of the type DATA, INODE or LARGE, which is a data block of twice the size. ``places`` has each directory and key
+    that a file can have, in ascending order. Directory 0 is the root, and directory 1 is below it. At the start, only
+    the first place has a file. Print a run to see its state. A mistyped argument raises ValueError.
     """
 
     nodes_class: type[PlannedNodes] = PlannedNodes
@@ -94,15 +101,22 @@ class Run:
     ) -> None:
         if sys.flags.optimize:
             raise RuntimeError("PYTHONOPTIMIZE or -O removes the assertions of the theorem")
+        places = tuple(Place(*place) for place in places)
+        require_start(roles, file_type, nmasters, places)
         types: list[int] = [ROLES[letter] for letter in roles]
-        self.nodes = self.nodes_class(types, KINDS[file_type], tuple(Place(*place) for place in places))
+        self.nodes = self.nodes_class(types, KINDS[file_type], places)
         if nmasters is not None:
             self.nodes.pfs.nmasters = nmasters
         self.client = Client(self.nodes, types, self.nodes.pfs.nmasters)
         self._writes = 0
 
+    def __str__(self) -> str:
+        missed = [fault for fault in self.nodes.plan if not self.nodes.has_offered(*fault)]
+        return "\n".join([*drawn(self.client), *(f"  the last step had no chance for {fault}" for fault in missed)])
+
     def allows(self, name: str, *arguments: int) -> bool:
         """Return whether a step can be taken now."""
+        require_step(name, arguments, self.nodes.slots, self.nodes.places)
         if name == "restart" or (name == "look_up" and not arguments):
             return self.client.directory is None and self.client.file is None
         return is_possible(self.client, name, *arguments)
@@ -110,10 +124,15 @@ class Run:
     def take(self, name: str, *arguments: int, faults: Plan = ()) -> None:
         """Take a step of the theorem with these faults, check the theorem, and read the file if it is locked.
 
-        A step that is not possible does nothing. A write takes the two bytes of a content, or else the next content.
+        The steps and their arguments are the functions of directory.py and recovery.py. One that is not possible now
+        does nothing; ``allows`` tells. A write takes the two bytes of a content, or else the next content.
         ``look_up`` without a range of keys locks the root, looks up key 0, and unlocks the root.
         ``restart`` is the mount after a restart. After ``stop``, a node is down until ``revive``.
+
+        A fault is (node, kind, n), and comes the nth time that the step could give that node that kind. faults.py has
+        the kinds. While a directory is locked, searched or changed, a node "disconnects in a directory call".
         """
+        require_faults(faults, self.nodes.slots)
         restart_cpu_limit()
         self.nodes.expect(faults)
         if not self.allows(name, *arguments):
@@ -121,26 +140,24 @@ class Run:
         match name, arguments:
             case "stop", (node,):
                 self.nodes.down.add(node)
-                self.step("disconnect", node)
+                self._step("disconnect", node)
             case "revive", (node,):
                 self.nodes.down.discard(node)
             case "restart" | "mount", ():
-                self.step("mount", name == "restart")
+                self._step("mount", name == "restart")
             case "look_up", ():
-                self.step("lock_directory", ROOT)
-                self.step("look_up", 0, 0)
-                self.step("unlock_directory")
+                self._step("lock_directory", ROOT)
+                self._step("look_up", 0, 0)
+                self._step("unlock_directory")
             case "write", _:
                 self._writes += 1
-                self.step("write", bytes(arguments or [1 + self._writes % LETTERS] * 2))
-            case _ if name in STEPS:
-                self.step(name, *arguments)
+                self._step("write", bytes(arguments or [1 + self._writes % LETTERS] * 2))
             case _:
-                raise ValueError(f"{name}{arguments} is no step; the steps are {', '.join(STEPS)}")
+                self._step(name, *arguments)
         if self.client.file is not None:
             directory.read(self.client)
 
-    def step(self, name: str, *arguments: Any) -> None:
+    def _step(self, name: str, *arguments: Any) -> None:
         """Take exactly one step of the theorem, if it is possible, and check the theorem."""
         if is_possible(self.client, name, *arguments):
             STEPS[name](self.client, *arguments)
@@ -220,7 +237,7 @@ class Program(NamedTuple):
 
 
 def broken_by(program: Program, error: Exception) -> Broken:
-    """Return the report on a program that has raised this error. It has the shortest form that fails alike."""
+    """Return the report on a program that has raised this error. It has been shortened while it fails alike."""
 
     def fails(candidate: Program) -> bool:
         _, other = candidate.execute()
@@ -233,7 +250,7 @@ def broken_by(program: Program, error: Exception) -> Broken:
         return Broken([rule_broken_by(error), cause, str(program), first_frames(error)], program)
     program = shrink(program, Program.simpler, fails)
     run, last = program.execute()
-    lines = [rule_broken_by(last or error), str(program), "It ends in this state:"]
+    lines = [rule_broken_by(last or error), str(program), ENDING]
     return Broken([*lines, *drawn(run.client), first_frames(last or error)], program)
 
 

@@ -1,27 +1,29 @@
 """The theorem: one client takes the steps of steps.py in any order, with any faults, and no assertion ever fails.
 
-- **A directory is a map.** A search finds exactly the entries that stand, and a read returns the last write.
-  So a deleted entry never returns, and a moved one has exactly one name.
+- **A directory is a map.** A search finds exactly the entries that stand, and a read returns the last write. So a
+  deleted entry never returns, and a moved one has exactly one name. Only a mount can take back what was not flushed.
 - **A restart keeps whatever a successful flush has stored.** It shows all directories as that flush left them, or as a
-  later flush did.
-- **A call succeeds exactly if a quorum is sound.** Under a lock, only the masters that it could read count, and an
-  insertion needs those that have room.
+  later flush did, even a failed one. Each resync begins with a flush.
+- **A lock, search, write or flush succeeds exactly if a quorum is sound.** Under a lock, only the masters that it could
+  read count, and an insertion needs those that have room. A resync needs one sound source, and a mount a majority.
 - The port marks exactly the nodes that are not sound, and leaves no lock and no reference over.
 
-A create or a move *stands* exactly if it succeeds. Any other write also stands if it is refused but has reached a sound
-master. All nodes are *sound* at the start:
+A change *stands* if later calls must show it. A create or a move stands exactly if it succeeds. An edit, a delete or a
+rename stands as soon as a sound master has it, even if the call is then refused. All nodes are *sound* at the start:
 
-    event                                                     afterwards, the node is
-    -------------------------------------------------------   ------------------------------------------------------
-    it disconnects                                            not sound
-    a write, a flush, a remount or an undo fails on it        not sound
-    a write stands that it has missed, as a slave always has  not sound
-    a read or a copy fails on it, or it has no room           as before, unless it misses a write for that reason
-    its resync succeeds                                       sound
-    the client mounts                                         sound only if it is a newest voter, and stores the epoch
+    event                                                   afterwards, the node is
+    -----------------------------------------------------   -----------------------------------------------------------
+    it disconnects                                          not sound
+    a write, a flush or a remount fails on it               not sound
+    a refused create or move cannot be undone on it         not sound
+    a write stands that it has missed; no slave takes any   not sound
+    a read or a copy fails on it, or it has no room         as before, unless it misses a write for that reason
+    its resync succeeds                                     sound
+    the client mounts                                       sound only if it is a master that promises the new epoch,
+                                                            has the newest root among those, and stores it in that epoch
 
-In two cases the port may choose: for a node that took no part in a refused insertion, and for one that disconnects
-during a mount.
+The port may choose whether to mark a node that took no part in a refused insertion, or one that disconnects during a
+mount. ``parent`` may fail or succeed if a quorum can read the directory, but none can read the file too.
 
 This file has what the client may expect. directory.py has the searches and writes, and recovery.py the flush, the
 resync and the mount. They read only the port's results, its marks, and the calls that reach the chain layer, which
