@@ -14,6 +14,7 @@ from tests.plain.wrong_copies import MISREADABLE_COPIES, WRONG_COPIES, edited_co
 pytestmark = pytest.mark.slow
 
 BEYOND_ANY_SEARCH = {"the-hundredth-write-is-not-copied", "flush-keeps-one-byte-of-an-error"}
+ON_ONE_FILE = ("flush", "resync", "mount", "disconnect", "lock_kept", "read", "write", "unlock")
 IN_CI = {
     *("flush-reads-the-marks-once", "mount-needs-all-masters", "mount-is-naive", "resync-tries-one-source"),
     *("modsync-does-not-copy-an-inode", "lock-votes-before-it-loads", "unlock-releases-six-slots"),
@@ -24,8 +25,9 @@ IN_CI = {
 
 
 def answer_on(folder, edit):
-    nodes = edit.get("nodes", 3)
-    case = Case(nodes, edit.get("family", "hard"), edit["step"], keys=KEYS if nodes <= 3 else 1)
+    case = Case(
+        edit.get("nodes", 3), edit.get("family", "hard"), edit["step"], keys=1 if edit["step"] in ON_ONE_FILE else KEYS
+    )
     proof = Proof(edited_copy(folder, edit))
     proof.run_induction([case], in_parallel=False)
     return proof.answers[-1]

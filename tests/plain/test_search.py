@@ -17,6 +17,7 @@ from tests.support.paths import ROOT
 
 SEQUENCES = "hammer2_proofs.plain.sequences"
 long = pytest.mark.long
+IN_CI = ("flush-reads-the-marks-once", "mount-needs-all-masters", "resync-tries-one-source", "no-marks")
 
 
 def report_of(package, check, *arguments):
@@ -34,7 +35,14 @@ def summaries(states):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [name for name, edit in WRONG_COPIES.items() if edit.get("roles") != ""])
+@pytest.mark.parametrize(
+    "name",
+    [
+        name if name in IN_CI else pytest.param(name, marks=long)
+        for name, edit in WRONG_COPIES.items()
+        if edit.get("roles") != ""
+    ],
+)
 def test_the_search_refutes_a_wrong_copy_with_a_short_program(name, tmp_path):
     edit = WRONG_COPIES[name]
     report = report_of(edited_copy(tmp_path, edit), "run_search", ("MMM",), edit.get("file_type", "DATA"))
