@@ -85,7 +85,7 @@ def pieces_of(request: Request) -> list[Callable[[], None]]:
             raise click.ClickException(f"{request.folder} or its callers cannot be imported: {death}") from None
         if isinstance(count, str):
             raise click.ClickException(count)
-        pieces += [partial(_run, of_part, number) for number in range(count)]
+        pieces += [partial(_run, of_part, slice(number, number + 1)) for number in range(count)]
     return pieces
 
 
@@ -112,18 +112,19 @@ def _unfit(request: Request, error: BaseException) -> Unfit:
 
 
 def failure_of(request: Request) -> str | None:
-    """Run a part that has one piece in this process. Return the report of its failure, if it has one."""
+    """Run all pieces of one part in this process. Return the report of its failure, if it has one."""
     try:
-        _run(request, 0, lambda _line: None)
+        _run(request, slice(None), lambda _line: None)
     except NotPassed as failure:
         return str(failure)
     return None
 
 
-def _run(request: Request, number: int, show: Callable[[str], None] = print) -> None:
+def _run(request: Request, pieces: slice, show: Callable[[str], None] = print) -> None:
     try:
         with _checks(request) as checks:
-            show(checks[number]())
+            for check in checks[pieces]:
+                show(check())
     except NotPassed:
         raise
     except BaseException as error:  # noqa: BLE001 - an edited copy can raise anything

@@ -17,6 +17,7 @@ from hammer2_proofs.plain.sequences.program import ROLES, STEP_SECONDS, Plan, br
 from hammer2_proofs.plain.sequences.search import Bound, DirectorySearch, Search
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.words import counted
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 RUNS: Final = 150
 SETTINGS: Final = settings(
@@ -59,8 +60,9 @@ class _Failed(BaseException):
 
 
 def machine_checks(seed: int, deep: bool) -> list[Check]:
-    """Return the runs of the machine."""
-    return [partial(run_machine, seed, RUNS * 20 if deep else RUNS)]
+    """Return the runs of the machine, and each single fault on the largest clusters, which it draws too rarely."""
+    largest = partial(search_directories, ("M" * MAXCLUSTER, "m" * MAXCLUSTER), Bound(1, 1))
+    return [partial(run_machine, seed, RUNS * 20 if deep else RUNS), largest]
 
 
 def search_checks(deep: bool) -> list[Check]:
@@ -109,7 +111,8 @@ def run_search(
 def search_directories(clusters: tuple[str, ...], bound: Bound) -> str:
     """Search the directories of some clusters."""
     explored = _explored({roles: DirectorySearch(roles, bound) for roles in clusters}, lambda: None)
-    return f"Searched in two directories, up to {bound.steps} steps and {counted(bound.faults, 'fault')}: {explored}"
+    bounds = f"{counted(bound.steps, 'step')} and {counted(bound.faults, 'fault')}"
+    return f"Searched in two directories, up to {bounds}: {explored}"
 
 
 def _explored(searches: dict[str, Search], count: Callable[[], None]) -> str:
@@ -122,5 +125,5 @@ def _explored(searches: dict[str, Search], count: Callable[[], None]) -> str:
                 states += 1
                 count()
             nodes = "+".join(ROLES[letter].name.lower() for letter in roles)
-            counts.append(f"{states:,} states of {nodes}")
+            counts.append(f"{states:,} states of {nodes if len(roles) <= 3 else roles}")
     return f"{', '.join(counts)}, in {time.process_time() - started:.0f} CPU-seconds"

@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Iterator, Sequence
+from itertools import combinations, product
 from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.plain.sequences import directory
@@ -27,6 +28,8 @@ ON_A_NODE: Final = ("resync", "disconnect", "stop", "revive", "scramble", "raise
 LETTERS: Final = 250
 """The contents of successive writes repeat after so many."""
 
+SHORT: Final = 30
+"""A program with so few steps is shrunk more thoroughly."""
 STEP_SECONDS: Final = 5
 """The CPU time for one step, which takes milliseconds unless it has an endless loop."""
 LEGEND: Final = "# A fault is (node, kind, n), and comes at its nth chance in that step. A disk's error is node + 1."
@@ -208,6 +211,11 @@ class Program(NamedTuple):
             for faults in without_blocks(step.faults):
                 steps = (*self.steps[:position], step._replace(faults=faults), *self.steps[position + 1 :])
                 yield self._replace(steps=steps)
+        if len(self.steps) <= SHORT:  # a lock, its calls and its unlock can only go together
+            for start, length in product(range(len(self.steps)), range(3, 7)):
+                yield self._replace(steps=self.steps[:start] + self.steps[start + length :])
+            for pair in combinations(range(len(self.steps)), 2):
+                yield self._replace(steps=tuple(step for at, step in enumerate(self.steps) if at not in pair))
 
     def _without(self, node: int) -> Iterator["Program"]:
         """Yield the program without a node, unless that is the last master."""

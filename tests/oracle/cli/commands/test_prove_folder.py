@@ -56,7 +56,7 @@ def test_a_module_that_would_print_is_refused_before_it_runs(wrong):
     ("old", "new", "status", "shown"),
     [
         ("if slot in pfs.behind:", "if False:", 1, "run.take('flush')"),
-        ("in sorted(masters):", "in masters:", 2, "failures.py:"),
+        ("in sorted(masters):", "in iter(sorted(masters)):", 2, "failures.py:"),
     ],
 )
 def test_the_induction_refutes_or_refuses_a_flush_that_the_votes_do_not_reach(old, new, status, shown, tmp_path):
