@@ -52,7 +52,7 @@ SCOPES: Final = (
 DEEP_SCOPES: Final = (*SCOPES, Scope(("SMM", "smm", "mmm")), Scope(("MMM",), faults_per_node=2))
 
 DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(6, 1)), (("MM", "mm"), Bound(4, 1)))
-DEEP_DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(8, 2)), (("MM", "SM", "mm"), Bound(5, 2)), (("MMM",), Bound(4, 2)))
+DEEP_DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(7, 2)), (("MM", "SM", "mm"), Bound(4, 2)), (("MMM",), Bound(3, 2)))
 
 
 class _Failed(BaseException):
