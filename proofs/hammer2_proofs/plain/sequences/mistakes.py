@@ -9,7 +9,8 @@ from hammer2_proofs.plain.sequences.media import DIRECTORIES, KINDS, Place
 from hammer2_proofs.plain.sequences.steps import STEPS
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER
 
-FORMS: Final = {name: [[*inspect.signature(step).parameters][1:]] for name, step in STEPS.items()} | {
+FORMS: Final[dict[str, list[list[str]]]] = {
+    **{name: [[*inspect.signature(step).parameters][1:]] for name, step in STEPS.items()},
     "look_up": [[], ["key_beg", "key_end"]],
     "write": [[], ["front", "back"]],
     "mount": [[], ["after_a_restart"]],
@@ -42,9 +43,9 @@ def require_step(name: str, arguments: Sequence[int], slots: range, places: Sequ
     if not forms:
         expected = " or ".join(f"({', '.join(form)})" for form in FORMS[name])
         raise ValueError(f"{name} takes the arguments {expected}, and not {tuple(arguments)}")
+    allowed: dict[str, Sequence[int]] = {"node": slots, "number": DIRECTORIES, "front": range(256), "back": range(256)}
+    allowed["key"] = sorted({place.key for place in places})
     for parameter, argument in zip(forms[0], arguments, strict=True):
-        keys = sorted({place.key for place in places})
-        allowed = {"node": slots, "number": DIRECTORIES, "key": keys, "front": range(256), "back": range(256)}
         if argument not in allowed.get(parameter, [argument]):
             raise ValueError(f"the {parameter} of {name} is {argument!r}; expected one in {allowed[parameter]}")
 

@@ -104,10 +104,10 @@ class Run:
     ) -> None:
         if sys.flags.optimize:
             raise RuntimeError("PYTHONOPTIMIZE or -O removes the assertions of the theorem")
-        places = tuple(Place(*place) for place in places)
-        require_start(roles, file_type, nmasters, places)
+        names = tuple(Place(*place) for place in places)
+        require_start(roles, file_type, nmasters, names)
         types: list[int] = [ROLES[letter] for letter in roles]
-        self.nodes = self.nodes_class(types, KINDS[file_type], places)
+        self.nodes = self.nodes_class(types, KINDS[file_type], names)
         if nmasters is not None:
             self.nodes.pfs.nmasters = nmasters
         self.client = Client(self.nodes, types, self.nodes.pfs.nmasters)
