@@ -22,6 +22,8 @@ jobs:
             names: calibration conditions locking protocol protocol-deep protocol-proofs
           - part: plain-port
             names: plain-port
+          - part: plain-port-larger
+            names: plain-port-larger
           - part: store
             names: state-machine survival
           - part: mutation

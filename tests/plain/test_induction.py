@@ -16,8 +16,7 @@ pytestmark = pytest.mark.slow
 BEYOND_ANY_SEARCH = {"the-hundredth-write-is-not-copied", "flush-keeps-one-byte-of-an-error"}
 ON_ONE_FILE = ("flush", "resync", "mount", "disconnect", "lock_kept", "read", "write", "unlock")
 IN_CI = {
-    *("flush-reads-the-marks-once", "mount-needs-all-masters", "mount-is-naive", "resync-tries-one-source"),
-    *("modsync-does-not-copy-an-inode", "lock-votes-before-it-loads", "unlock-releases-six-slots"),
+    *("flush-reads-the-marks-once", "mount-needs-all-masters", "lock-votes-before-it-loads"),
     *("flush-takes-an-error-for-flags", "move-puts-nothing-back", "a-marked-node-votes", "a-read-moves-the-focus"),
     *("mount-corrects-the-count-of-masters", "mount-leaves-no-tid", "an-epoch-has-one-tid"),
     *("unlock-only-resets-the-count", "modify-only-sets-the-flag", "parent-keeps-a-reference"),
@@ -47,7 +46,13 @@ def test_a_wrong_copy_is_refuted_by_a_program_that_the_port_passes(name, tmp_pat
     exec("\n".join(program), {})  # noqa: S102 - our own output
 
 
-@pytest.mark.parametrize("name", MISREADABLE_COPIES)
+@pytest.mark.parametrize(
+    "name",  # a write takes five times as long as the other steps
+    [
+        pytest.param(name, marks=pytest.mark.long) if edit["step"] == "write" else name
+        for name, edit in MISREADABLE_COPIES.items()
+    ],
+)
 def test_only_a_harmless_rewrite_is_proved(name, tmp_path):
     edit = MISREADABLE_COPIES[name]
     if name.startswith("harmless"):
