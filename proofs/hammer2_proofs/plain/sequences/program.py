@@ -15,7 +15,7 @@ from hammer2_proofs.plain.sequences.theorem import Client
 from hammer2_proofs.support.broken_rule import first_frames, identity_of, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.shrinking import shrink, without_blocks
-from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vocabulary import INODE_BYTES, BrefType, PfsType
 
 ROLES: Final = {"M": PfsType.MASTER, "S": PfsType.SLAVE, "m": PfsType.SOFT_MASTER, "s": PfsType.SOFT_SLAVE}
 FAILING_WHILE_DOWN: Final = (
@@ -50,8 +50,14 @@ class Broken(Exception):
 class PlannedNodes(Nodes):
     """Nodes that have the faults of a plan, and no others unless they are down."""
 
-    def __init__(self, roles: list[int], kind: Kind = KINDS["DATA"], places: tuple[Place, ...] = PLACES) -> None:
-        super().__init__(roles, kind, places)
+    def __init__(
+        self,
+        roles: list[int],
+        file_type: int = BrefType.DATA,
+        size: int = INODE_BYTES,
+        places: tuple[Place, ...] = PLACES,
+    ) -> None:
+        super().__init__(roles, Kind(file_type, size), places)
         self.down: set[int] = set()
         self.expect(())
 
@@ -107,7 +113,7 @@ class Run:
         names = tuple(Place(*place) for place in places)
         require_start(roles, file_type, nmasters, names)
         types: list[int] = [ROLES[letter] for letter in roles]
-        self.nodes = self.nodes_class(types, KINDS[file_type], names)
+        self.nodes = self.nodes_class(types, *KINDS[file_type], names)
         if nmasters is not None:
             self.nodes.pfs.nmasters = nmasters
         self.client = Client(self.nodes, types, self.nodes.pfs.nmasters)
