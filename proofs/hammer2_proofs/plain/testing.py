@@ -85,7 +85,7 @@ def pieces_of(request: Request) -> list[Callable[[], None]]:
             raise click.ClickException(f"{request.folder} or its callers cannot be imported: {death}") from None
         if isinstance(count, str):
             raise click.ClickException(count)
-        pieces += [partial(_run, of_part, slice(number, number + 1)) for number in range(count)]
+        pieces += [partial(_run, of_part, number) for number in range(count)]
     return pieces
 
 
@@ -114,17 +114,25 @@ def _unfit(request: Request, error: BaseException) -> Unfit:
 def failure_of(request: Request) -> str | None:
     """Run all pieces of one part in this process. Return the report of its failure, if it has one."""
     try:
-        _run(request, slice(None), lambda _line: None)
+        with _reported_checks(request) as checks:
+            for check in checks:
+                check()
     except NotPassed as failure:
         return str(failure)
     return None
 
 
-def _run(request: Request, pieces: slice, show: Callable[[str], None] = print) -> None:
+def _run(request: Request, number: int) -> None:
+    with _reported_checks(request) as checks:
+        print(checks[number]())
+
+
+@contextmanager
+def _reported_checks(request: Request) -> Iterator[list[Callable[[], str]]]:
+    """Yield the checks of one part, and turn whatever they raise into NotPassed."""
     try:
         with _checks(request) as checks:
-            for check in checks[pieces]:
-                show(check())
+            yield checks
     except NotPassed:
         raise
     except BaseException as error:  # noqa: BLE001 - an edited copy can raise anything

@@ -10,7 +10,6 @@ A *condition* is a number, and ``-condition`` is its negation. ``solve`` returns
 run.py calls ``prove`` for each step, family and number of nodes.
 """
 
-import inspect
 from functools import partial
 from typing import Any, Final
 
@@ -34,7 +33,7 @@ from hammer2_proofs.plain.induction.quorums import a_lemma_fails
 from hammer2_proofs.plain.induction.states import Family, Template
 from hammer2_proofs.plain.sequences.invariant import check_invariant
 from hammer2_proofs.plain.sequences.nodes import Nodes
-from hammer2_proofs.plain.sequences.steps import STEPS, is_possible
+from hammer2_proofs.plain.sequences.steps import PARAMETERS, STEPS, is_possible
 from hammer2_proofs.plain.sequences.theorem import Client
 
 START: Final = "start"
@@ -74,8 +73,7 @@ class Induction:
             return None
         for node in range(self._slots) if name == "resync" else [None]:  # z3 is much faster if it knows that node
             self._begin()
-            parameters = [*inspect.signature(STEPS[name]).parameters][1:]
-            arguments = [*map(self._template.any_argument, parameters)] if node is None else [node]
+            arguments = [*map(self._template.any_argument, PARAMETERS[name])] if node is None else [node]
             if program := self._prove_step(name, arguments):
                 return program
         return None

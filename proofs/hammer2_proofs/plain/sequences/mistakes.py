@@ -1,16 +1,15 @@
 """Refuse a mistyped program with its cause, so that it neither passes in silence nor seems to break the theorem."""
 
-import inspect
 from collections.abc import Sequence
 from typing import Final
 
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.media import DIRECTORIES, KINDS, Place
-from hammer2_proofs.plain.sequences.steps import STEPS
+from hammer2_proofs.plain.sequences.steps import PARAMETERS
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER
 
 FORMS: Final[dict[str, list[list[str]]]] = {
-    **{name: [[*inspect.signature(step).parameters][1:]] for name, step in STEPS.items()},
+    **{name: [parameters] for name, parameters in PARAMETERS.items()},
     "look_up": [[], ["key_beg", "key_end"]],
     "write": [[], ["front", "back"]],
     "mount": [[], ["after_a_restart"]],

@@ -1,5 +1,6 @@
 """The steps of the theorem, when each is possible, and the operations of the port that they call."""
 
+import inspect
 from collections.abc import Callable
 from typing import Final
 
@@ -18,6 +19,8 @@ STEPS: Final[dict[str, Callable[..., None]]] = {
         *(directory.create, directory.delete, directory.rename, directory.attach, directory.move),
     )
 }
+PARAMETERS: Final = {name: [*inspect.signature(step).parameters][1:] for name, step in STEPS.items()}
+"""Those of each step, after the client."""
 
 OPERATIONS: Final = (
     *("locking.lock", "locking.unlock", "locking.copy", "locking.ref", "locking.drop"),
