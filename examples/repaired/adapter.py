@@ -4,8 +4,8 @@ r"""The plain port as a whole cluster, for the scenarios of ``conform`` and for 
         --accept one-client --accept no-concurrency --accept no-partition -- python adapter.py
     pytest adapter.py
 
-All decisions are the port's. This file adds only what a filesystem would: it flushes each write, and it mounts or
-resyncs when it is asked to resync. All names share one block of 1,024 bytes. The port has one client and sends no
+All decisions are the port's. This file adds only what a filesystem would: it flushes each write, and it calls
+``heal`` when it is asked to resync. All names share one block of 1,024 bytes. The port has one client and sends no
 messages, so both checks must accept that they try no second client and no fault of a network.
 """
 
@@ -16,7 +16,7 @@ from typing import cast
 
 import hammer2_cluster
 import hammer2_oracle
-from hammer2_plain import accessors, failures, locking, lookups, writes
+from hammer2_plain import accessors, failures, healing, locking, lookups, writes
 from hammer2_plain.structures import Below, Cluster
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.media import ROOT, Disk, Entry, Place
@@ -153,17 +153,15 @@ class Store:
         self.nodes.stops_at.pop(node, None)
 
     def restart(self) -> int:
-        """Forget the marks and the tid, and return the result of the mount."""
-        self.pfs.behind, self.pfs.tid = set(), 0
+        """Forget the client's memory, and return the result of the mount."""
+        self.pfs.behind, self.pfs.tid, self.pfs.unflushed, self.pfs.dropped = set(), 0, set(), set()
         return failures.mount(self.nodes, self.pfs)
 
-    def resync(self, only: int | None = None) -> None:
-        """Mount if all masters are marked. Then resync the marked nodes that are up."""
-        if failures.masters_of(self.pfs, is_soft=False) <= self.pfs.behind and self.restart():
-            raise Refused
-        slots = [slot for slot in sorted(self.pfs.behind - self.nodes.down) if only in (None, slot)]
-        errors = [failures.resync(self.nodes, self.pfs, slot) for slot in slots]
-        if any(errors):
+    def resync(self) -> None:
+        """Take the step of the sync thread. It is refused if a node that is up stays marked."""
+        down = set(self.nodes.down)
+        healing.heal(self.nodes, self.pfs)
+        if self.pfs.behind - down:
             raise Refused
 
     def status(self) -> list[str]:
@@ -211,11 +209,11 @@ class Design:
         if self.has_written and failures.flush(self.store.nodes, self.store.pfs):
             raise hammer2_cluster.UnknownOutcomeError("the flush has no quorum")
 
-    def resync(self, node: int) -> None:
-        """Resync a node, which the port allows only while nothing is locked."""
+    def resync(self, _node: int) -> None:
+        """Heal all nodes, which the port allows only while nothing is locked."""
         if self.is_locked:
             raise Refused
-        self.store.resync(node)
+        self.store.resync()
 
     def restart(self) -> None:
         """Restart the client."""

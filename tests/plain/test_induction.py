@@ -13,13 +13,17 @@ from tests.plain.wrong_copies import MISREADABLE_COPIES, WRONG_COPIES, edited_co
 
 pytestmark = pytest.mark.slow
 
-BEYOND_ANY_SEARCH = {"the-hundredth-write-is-not-copied", "flush-keeps-one-byte-of-an-error"}
-ON_ONE_FILE = ("flush", "resync", "mount", "disconnect", "lock_kept", "read", "write", "unlock")
+BEYOND_ANY_SEARCH = {
+    *("the-hundredth-write-is-not-copied", "flush-keeps-one-byte-of-an-error"),
+    *("heal-keeps-a-worn-epoch", "heal-mounts-a-worn-epoch-without-a-flush"),
+}
+ON_ONE_FILE = ("flush", "resync", "mount", "heal", "disconnect", "lock_kept", "read", "write", "unlock")
 IN_CI = {
     *("flush-reads-the-marks-once", "mount-needs-all-masters", "lock-votes-before-it-loads"),
     *("flush-takes-an-error-for-flags", "move-puts-nothing-back", "a-marked-node-votes", "a-read-moves-the-focus"),
     *("mount-corrects-the-count-of-masters", "mount-leaves-no-tid", "an-epoch-has-one-tid"),
     *("unlock-only-resets-the-count", "modify-only-sets-the-flag", "parent-keeps-a-reference"),
+    *("a-blank-disk-votes", "heal-mounts-once", "flush-hides-dropped-writes"),
 }
 
 
@@ -65,7 +69,7 @@ def test_only_a_harmless_rewrite_is_proved(name, tmp_path):
 @pytest.mark.long
 def test_an_invariant_that_is_only_too_weak_leaves_a_copy_undecided(tmp_path):
     """No mount gives a negative tid, but the invariant does not say so."""
-    old = "    pfs.tid += 1\n"
+    old = "    tid = next_tid(disks, pfs, is_soft)\n"
     edit = {
         "file": "failures.py",
         "old": old,

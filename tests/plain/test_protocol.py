@@ -9,7 +9,7 @@ import pytest
 
 from hammer2_plain import failures
 from hammer2_plain.structures import EPOCH
-from hammer2_proofs.plain.sequences.faults import IN_A_DIRECTORY, Fault
+from hammer2_proofs.plain.sequences.faults import OF_ONE_FILE
 from hammer2_proofs.plain.sequences.media import FIRST_CONTENT
 from hammer2_proofs.plain.sequences.program import PlannedNodes, Run, Step
 from hammer2_proofs.plain.sequences.search import Search
@@ -18,7 +18,6 @@ from hammer2_spec.replication.survival import Phase, Tid
 from hammer2_spec.vocabulary import PfsType
 
 CLIENT = 0
-FAULTS = [fault for fault in Fault if fault not in IN_A_DIRECTORY]
 
 
 class Followed(PlannedNodes):
@@ -82,7 +81,7 @@ def random_steps(masters, random):
     for _ in range(40):
         names = random.choice([["restart"], ["resync"], ["resync"], ["look_up", "write", "unlock", "flush"]])
         for name in names:
-            faults = [(node, fault, 1) for node in range(masters) for fault in FAULTS if random.random() < 0.08]
+            faults = [(node, fault, 1) for node in range(masters) for fault in OF_ONE_FILE if random.random() < 0.08]
             yield Step(name, (random.randrange(masters),) if name == "resync" else (), tuple(faults))
 
 

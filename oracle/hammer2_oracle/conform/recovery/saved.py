@@ -7,12 +7,12 @@ from msgspec import Meta
 from hammer2_oracle.conform.port.messages import Message, Node
 from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.plain.sequences.faults import IN_A_DIRECTORY, Fault
+from hammer2_proofs.plain.sequences.faults import OF_ANY_PORT, Fault
 from hammer2_proofs.plain.sequences.program import Program, Step
 
 STEPS: Final = (
     *("disconnect", "scramble", "write", "unlock", "look_up", "lock_kept", "flush", "resync", "mount", "raise_epoch"),
-    *("restart", "stop", "revive"),
+    *("restart", "stop", "revive", "land"),
 )
 """The steps on one file."""
 Small = Annotated[int, Meta(ge=0, le=1_000)]
@@ -57,7 +57,7 @@ class SavedSequence(Message):
         """Raise ValueError for what no check can have found, so that no port is blamed for it."""
         if not {step.do for step in self.steps} <= {*STEPS}:
             raise ValueError(f"Expected only the steps {', '.join(STEPS)} - at `$.question.steps`")
-        if any(kind in IN_A_DIRECTORY for step in self.steps for _, kind, _ in step.faults):
+        if any(kind not in OF_ANY_PORT for step in self.steps for _, kind, _ in step.faults):
             raise ValueError("Expected only faults of a file or a disk - at `$.question.steps`")
         _, error = self.program.execute()
         if error:

@@ -18,6 +18,7 @@ from hammer2_oracle.conform.recovery.world import World
 from hammer2_plain import failures, locking, lookups, writes
 from hammer2_plain.structures import Cluster, Pfs
 from hammer2_proofs.plain.sequences.nodes import Nodes
+from hammer2_proofs.plain.sequences.theorem import Client
 
 MODULES: Final = (locking, lookups, writes, failures)
 OPERATIONS: Final[dict[str, Callable[..., object]]] = {
@@ -55,8 +56,8 @@ def standing_in(examination: Examination, operations: Collection[str], groups: G
     functions[failures.disconnect] = port.disconnect
     functions[failures.flush] = lambda nodes, pfs, is_soft: port.recover("flush", nodes, pfs, is_soft=is_soft)
     functions[failures.resync] = lambda nodes, pfs, slot: port.recover("resync", nodes, pfs, slot=slot)
-    functions[failures.mount] = lambda nodes, pfs, is_soft: port.recover("mount", nodes, pfs, is_soft=is_soft)
-    with replacing(functions):
+    functions[failures.mount] = lambda nodes, pfs, is_soft, _: port.recover("mount", nodes, pfs, is_soft=is_soft)
+    with replacing(functions), patch.object(Client, "demands_reports", new=False):
         yield
 
 

@@ -44,6 +44,7 @@ IN_WORDS: Final = {
     "stop": "node {0} disconnects, and stays down",
     "revive": "node {0} is up again",
     "scramble": "node {0} must be marked by now, so its memory gets junk",
+    "land": "the write that has timed out on node {0} lands",
     "raise_epoch": "another PFS raises the volume of node {0} to epoch {1}",
 }
 

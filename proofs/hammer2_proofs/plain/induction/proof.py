@@ -29,8 +29,10 @@ from hammer2_proofs.engines.interpreter.values import Items, Value, adopted, boo
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.induction.counterexample import Chance, Counterexample
 from hammer2_proofs.plain.induction.fence import Fenced
+from hammer2_proofs.plain.induction.parts import InParts
 from hammer2_proofs.plain.induction.quorums import a_lemma_fails
 from hammer2_proofs.plain.induction.states import Family, Template
+from hammer2_proofs.plain.sequences import liveness
 from hammer2_proofs.plain.sequences.invariant import check_invariant
 from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_proofs.plain.sequences.steps import PARAMETERS, STEPS, is_possible
@@ -61,7 +63,7 @@ class Induction:
         self._template = self._new_template()
         self._after = self._template.any_state()  # all templates have the same unknowns, so this is a copy to change
         self._chances: list[Chance] = []
-        self._interpreter = Fenced({Nodes.happens: self._happens}, self._slots, self._port)
+        self._interpreter = InParts({Nodes.happens: self._happens}, self._slots, self._port)
         # The goals on the votes prove the contracts of these functions. Their bodies run here too.
         self._interpreter.proved_elsewhere |= {vote.decide, vote.winners, marks.new_marks}
 
@@ -106,11 +108,17 @@ class Induction:
 
         # Do as ``Run._step`` does, and check the invariant again. The lemmas are about the sets that these runs count.
         self._interpreter.visited.clear()
-        endings += self._call(step, after, *arguments)[0]
+        if name == "heal":
+            with self._interpreter.using_the_lemmas(after, template, known):
+                endings += self._call(liveness.require_progress, after)[0]
+        else:
+            with self._interpreter.proving_the_lemma(name, after):
+                endings += self._call(step, after, *arguments)[0]
         unreached = self._port.entries.keys() - self.reached
         visits = [visit for visit in self._interpreter.visited if visit[:2] in unreached]
-        endings += self._call(Client.end_step, after)[0]
-        endings += self._check(after) + misfits(self._before, after, "client")
+        if name != "heal":
+            endings += self._call(Client.end_step, after)[0]
+            endings += self._check(after) + misfits(self._before, after, "client")
         self._interpreter.of_the_theorem |= self._counted
         known += self._interpreter.lemmas([is_master for is_master, _ in self._before.masters.entries])
         found = self._first(known, endings)

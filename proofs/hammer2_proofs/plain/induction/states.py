@@ -20,12 +20,13 @@ from hammer2_proofs.plain.sequences.media import (
     Disk,
     Entry,
     Kind,
+    LateWrite,
     Place,
     Record,
     State,
 )
 from hammer2_proofs.plain.sequences.nodes import Nodes
-from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_proofs.plain.sequences.theorem import Certainty, Client
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, ChainFlag, ClusterFlag, Error, PfsType
 
 TYPES: Final = sorted({kind.type for kind in KINDS.values()})
@@ -70,14 +71,18 @@ class Template(Unknowns):
             return self._any_content()
         if parameter in ("epoch", "key", "key_beg", "key_end"):
             return self.number()
-        return self.one_of(*{"node": self._slots, "number": DIRECTORIES, "after_a_restart": (True, False)}[parameter])
+        if parameter in ("after_a_restart", "is_stored"):
+            return self.one_of(True, False)
+        if parameter in ("absent", "asked"):
+            return self.one_of(*range(1 << len(self._slots)))
+        return self.one_of(*{"node": self._slots, "number": DIRECTORIES}[parameter])
 
     def any_start(self) -> Any:
         """Return a new client, which must be adopted yet."""
         roles: list[int] = [self._family.value[0] for _ in self._slots]
         client: Any = Client(Nodes(roles, self._kind, self._places), roles, self._stored_count)
         client.nodes.pfs.types, client.nodes.pfs.nmasters = self._roles, self._stored_count
-        client.masters, client.keepers, client.electors = (new_set(dict(enumerate(self.masters))) for _ in range(3))
+        client.masters = new_set(dict(enumerate(self.masters)))
         return client
 
     def any_state(self) -> Value:
@@ -85,11 +90,13 @@ class Template(Unknowns):
         client, slots = self.any_start(), self._slots
         nodes, pfs = client.nodes, client.nodes.pfs
         client.nmasters = self.one_of(*STORED_COUNTS)
-        for name in ("masters", "sound", "unlisted", "unread", "unkept", "keepers", "electors"):
+        for name in ("masters", "sound", "unlisted", "unread", "unkept"):
             setattr(client, name, self.subset(slots))
-        pfs.behind, nodes.lost = self.subset(slots), self.subset(slots)
+        pfs.behind, pfs.unflushed, pfs.dropped, nodes.lost = (self.subset(slots) for _ in range(4))
+        client.unflushed, client.dropped = self.one_of(*Certainty), self.one_of(*Certainty)
         pfs.tid, nodes.volume_tids = self._any_tid(), [self._any_tid() for _ in slots]
         client.flushes, client.durable_time, nodes.time = self.number(), self.number(), self.number()
+        client.durable_tid, client.epoch = self._any_tid(), self.number()
         usual_errors, nodes.errors = nodes.errors, [self.number() for _ in slots]
         self._as_at_the_start = [
             *(atom(error.term == usual) for error, usual in zip(nodes.errors, usual_errors, strict=True)),
@@ -117,8 +124,9 @@ class Template(Unknowns):
         client.directory, client.file, client.kept = (self.one_of(None, each) for each in (directory, file, kept))
 
         for slot in slots:
-            stored = tuple(self.one_of(None, self._any_entry(is_modified=False)) for _ in self._places)
-            nodes.disks[slot] = Disk(tuple(self._any_tid() for _ in DIRECTORIES), stored, self._any_number())
+            nodes.disks[slot] = self._any_disk()
+            nodes.late_writes[slot] = self.one_of(None, LateWrite(self._any_disk(), self._any_tid()))
+            self._as_at_the_start.append(options(nodes.late_writes[slot])[0][0])
             nodes.tables[slot] = [self.one_of(None, self._any_entry(self._any_bool())) for _ in self._places]
             parents = [self._any_directory(record) for record in nodes.directories[slot]]
             record = self._any_file(nodes, slot, parents)
@@ -127,6 +135,10 @@ class Template(Unknowns):
             for cluster in (file, kept):
                 cluster.array.append(Item(self.one_of(None, record.chain)))
         return adopted(client, {})
+
+    def _any_disk(self) -> Disk:
+        stored = tuple(self.one_of(None, self._any_entry(is_modified=False)) for _ in self._places)
+        return Disk(tuple(self._any_tid() for _ in DIRECTORIES), stored, self._any_number())
 
     def _any_directory(self, record: Record) -> Chain:
         chain = record.chain

@@ -179,6 +179,10 @@ class Chains(Faults):
         if self.fails(record.node, Fault.MODIFY):  # it may have had to load the old block
             chain.data, chain.error = None, Error.CHECK if self.happens(Fault.CHECK, record.node) else Error.IO
 
+    def has_room(self, chain: Chain, is_delete: bool) -> bool:  # noqa: ARG002 - the reserve can run out too
+        """A node can be full at any write."""
+        return not self.fails(self.record_of(chain).node, Fault.NO_ROOM)
+
     def chain_create(
         self, parent: Item, child: Item, pmp: Pfs | None, key: int, keybits: int, type: int, bytes: int, flags: int
     ) -> int:

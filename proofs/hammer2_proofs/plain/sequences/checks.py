@@ -3,6 +3,7 @@
 import inspect
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager
 from functools import partial
 from typing import Final, NamedTuple
 from unittest.mock import patch
@@ -12,6 +13,7 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_plain import vote
+from hammer2_proofs.plain.sequences import sweep
 from hammer2_proofs.plain.sequences.machine import FileMachine, PlainMachine
 from hammer2_proofs.plain.sequences.program import ROLES, STEP_SECONDS, Plan, broken_by
 from hammer2_proofs.plain.sequences.search import Bound, DirectorySearch, Search
@@ -54,6 +56,9 @@ DEEP_SCOPES: Final = (*SCOPES, Scope(("SMM", "smm", "mmm")), Scope(("MMM",), fau
 DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(6, 1)), (("MM", "mm"), Bound(4, 1)))
 DEEP_DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(7, 2)), (("MM", "SM", "mm"), Bound(4, 2)), (("MMM",), Bound(3, 2)))
 
+HEALING: Final = ("SM", "smm", "MMM")
+DEEP_HEALING: Final = (*HEALING, "SMMM", "MMMMM")
+
 
 class _Failed(BaseException):
     """Carries a report past Hypothesis, which would run the failure again if it were an Exception."""
@@ -69,7 +74,8 @@ def search_checks(deep: bool) -> list[Check]:
     """Return the searches, the quickest first."""
     of_a_file = [partial(run_search, *scope) for scope in (DEEP_SCOPES if deep else SCOPES)]
     scopes = DEEP_DIRECTORY_SCOPES if deep else DIRECTORY_SCOPES
-    return [of_a_file[0], *(partial(search_directories, *scope) for scope in scopes), *of_a_file[1:]]
+    healing = partial(sweep_healing, DEEP_HEALING if deep else HEALING)
+    return [of_a_file[0], healing, *(partial(search_directories, *scope) for scope in scopes), *of_a_file[1:]]
 
 
 def run_machine(
@@ -115,10 +121,24 @@ def search_directories(clusters: tuple[str, ...], bound: Bound) -> str:
     return f"Searched in two directories, up to {bounds}: {explored}"
 
 
+def sweep_healing(clusters: tuple[str, ...]) -> str:
+    """Run the programs of sweep.py."""
+    programs = [program for roles in clusters for program in sweep.programs(roles)]
+    with _without_the_contracts_of_the_vote():
+        for program in programs:
+            if error := program.execute()[1]:
+                raise broken_by(program, error)
+    return f"Swept heal with lasting faults: {len(programs):,} runs on {', '.join(clusters)}"
+
+
+def _without_the_contracts_of_the_vote() -> AbstractContextManager[object]:
+    """They are proved, and would take most of the time."""
+    return patch.object(vote, "decide", inspect.unwrap(vote.decide))
+
+
 def _explored(searches: dict[str, Search], count: Callable[[], None]) -> str:
     started, counts = time.process_time(), []
-    # The contracts of this vote are proved, and would take most of the time.
-    with patch.object(vote, "decide", inspect.unwrap(vote.decide)), cpu_limit(STEP_SECONDS):
+    with _without_the_contracts_of_the_vote(), cpu_limit(STEP_SECONDS):
         for roles, search in searches.items():
             states = 0
             for _ in search.states():

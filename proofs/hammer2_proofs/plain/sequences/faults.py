@@ -20,19 +20,28 @@ class Fault(StrEnum):
     RESTAMP = "restamp fails"
     RESTAMP_REPLY = "restamp is unconfirmed"
 
+    COPY_REPLY = "copy is unconfirmed"  # the record has COPY for it too
+    HANG = "hangs"  # in a write to its disk, which may land at any later time; the record has that call's failure too
+
+    BLANK = "gets a blank disk"  # just before its remount
+    NO_ROOM = "is full"  # and says so before the write
+
     DISCONNECT_IN_DIRECTORY = "disconnects in a directory call"  # the record has DISCONNECT for it
     LIST = "directory cannot be read"  # at its lock
     SEARCH = "search fails"
     TABLE = "table cannot be written"  # and is damaged
     TABLE_REPLY = "table fails after its change"
     FILL = "new entry cannot be written"  # it is in the table, but its block is unfilled
-    FULL = "has no room"
+    FULL = "has no room"  # for an insertion, although it has said otherwise
     UNDO = "has no room for an undo"
     SPLIT = "needs an indirect block"  # no error, but the directory gets a new tid
 
 
-IN_A_DIRECTORY = tuple(Fault)[tuple(Fault).index(Fault.DISCONNECT_IN_DIRECTORY) :]
-"""The second group. The search of one file and ``conform`` leave these out."""
+FAULTS = tuple(Fault)
+OF_ONE_FILE = FAULTS[: FAULTS.index(Fault.COPY_REPLY)]
+"""The first group. With only these, the search of one file reaches a fixed point."""
+OF_ANY_PORT = FAULTS[: FAULTS.index(Fault.BLANK)]
+"""The first two groups, which ``conform`` has."""
 
 
 class Faults:

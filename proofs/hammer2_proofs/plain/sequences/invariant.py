@@ -6,8 +6,17 @@ entries in two places to each other. That is why a few places stand for a direct
 
 from typing import Any
 
-from hammer2_proofs.plain.sequences.media import DIRECTORIES, EPOCH, KINDS, RETIRED_DIRECTORY, Entry, Record, State
-from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_proofs.plain.sequences.media import (
+    BLANK,
+    DIRECTORIES,
+    EPOCH,
+    KINDS,
+    RETIRED_DIRECTORY,
+    Entry,
+    Record,
+    State,
+)
+from hammer2_proofs.plain.sequences.theorem import Certainty, Client
 from hammer2_spec.vocabulary import CLUSTER_WROK, KEY_MAX, ChainFlag, Error, PfsType
 
 
@@ -16,6 +25,7 @@ def check_invariant(client: Client) -> None:
     check_constants(client)
     check_disks(client)
     check_epochs(client)
+    check_reports(client)
     check_sound_nodes(client)
     for node in client.nodes.slots:
         check_directories(client, node)
@@ -49,36 +59,61 @@ def every_mount_hears(client: Client, nodes: set[int]) -> bool:
     return nodes <= client.masters and (client.is_quorum(nodes) or nodes == client.masters)
 
 
+def has_reached(client: Client, node: int, tid: int) -> bool:
+    """Return whether a node has at least this tid whenever it can vote. A blank disk cannot."""
+    return all(disk.tid == BLANK or disk.tid >= tid for disk in client.nodes.versions(node))
+
+
 def check_disks(client: Client) -> None:
-    """The masters that stored the durable directories outrank all disks which must not return."""
-    disks = client.nodes.disks
-    assert every_mount_hears(client, client.keepers), "a quorum must have stored the durable content"
-    assert client.durable_time < client.nodes.time, "time must pass"
+    """Each mount hears a master that outranks all disks which must not return."""
+    nodes = client.nodes
+    assert 0 <= client.durable_time < nodes.time, "time must pass"
+    assert all(tid >= BLANK for tid in nodes.volume_tids), "a volume has a tid"
+    keepers = {node for node in client.masters if has_reached(client, node, client.durable_tid)}
+    assert every_mount_hears(client, keepers), "a quorum must have stored the durable content"
+    disks, blank = nodes.all_versions(), nodes.blank_disk()
     for disk in disks:
-        assert disk.time < client.nodes.time, "time must pass"
-        if not client.may_return(disk):
-            for node in sorted(client.keepers):
-                assert disks[node].tid > disk.tid, "a quorum must outrank each disk that must not return"
+        assert disk.time < nodes.time, "time must pass"
+        if disk.tid <= BLANK:
+            assert (disk.tids, disk.entries) == (blank.tids, blank.entries), "only a blank disk has no tid"
+        else:
+            assert disk.tid < client.durable_tid or client.may_return(disk), "an old disk must be outranked"
         for other in disks:
             if disk.tid == other.tid:
                 assert (disk.tids, disk.entries) == (other.tids, other.entries), "equal roots must have equal trees"
 
 
 def check_epochs(client: Client) -> None:
-    """The voters of the last mount have promised every epoch in use, so the next mount passes all tids."""
+    """Each mount hears a master that has promised the last epoch, so it passes all tids."""
     nodes = client.nodes
     if client.is_soft:  # it reads all soft masters instead
-        assert 0 <= nodes.pfs.tid <= client.flushes, "only a flush may use a tid"
-        for disk in nodes.disks:
-            assert disk.tid <= client.flushes, "only a flush may use a tid"
-            assert any(disk.tid <= nodes.disks[node].tid for node in client.masters), "no slave may be ahead"
+        for slave in sorted(set(nodes.slots) - client.masters):
+            for disk in nodes.versions(slave):
+                assert any(has_reached(client, node, disk.tid) for node in client.masters), "no slave may be ahead"
         return
-    assert nodes.pfs.tid % EPOCH <= client.flushes, "only a flush may use a tid"
-    assert every_mount_hears(client, client.electors), "a quorum must have voted in the last mount"
-    for node in sorted(client.electors):
-        promised = nodes.volume_tids[node] // EPOCH
-        assert all(disk.tid // EPOCH <= promised for disk in nodes.disks), "the epoch of each disk must be promised"
-        assert not client.sound or nodes.pfs.tid // EPOCH <= promised, "the client's epoch must be promised"
+    first = client.epoch * EPOCH
+    last, tid = first + EPOCH - 1, nodes.pfs.tid
+    assert client.flushes <= EPOCH - 1, "an epoch has a last tid"
+    assert first <= tid <= first + client.flushes or 0 <= tid <= client.flushes, "only a flush may use a tid"
+    assert all(disk.tid <= last for disk in nodes.all_versions()), "the epoch of each disk must be promised"
+    electors = {node for node in client.masters if has_promised(client, node, first)}
+    assert every_mount_hears(client, electors), "a quorum must have promised the last epoch"
+    for node in sorted(client.sound):
+        assert first <= nodes.disks[node].tid <= tid <= first + client.flushes, "the next flush must get a new tid"
+
+
+def has_promised(client: Client, node: int, tid: int) -> bool:
+    """A blank disk learns the epoch from the root that fills it."""
+    is_blank = client.nodes.disks[node].tid == BLANK
+    return client.nodes.volume_tids[node] >= tid or (is_blank and has_reached(client, node, tid))
+
+
+def check_reports(client: Client) -> None:
+    """The port knows of each change that no quorum has stored."""
+    pfs = client.nodes.pfs
+    for noted, certainty in ((pfs.unflushed, client.unflushed), (pfs.dropped, client.dropped)):
+        assert noted or certainty < Certainty.YES, "the port must note an unflushed change"
+        assert certainty or not noted, "the port must note no other"
 
 
 def version(entry: Entry | None) -> tuple[int, bool] | None:
@@ -99,8 +134,10 @@ def check_sound_nodes(client: Client) -> None:
         disk = nodes.disks[node]
         assert node not in nodes.lost, "a sound node must have its memory"
         assert client.may_return(disk), "the disk of a sound node must be one that may return"
-        assert all(other.tid <= disk.tid for other in nodes.disks), "a sound node must have the highest tid"
-        assert disk.tid <= nodes.pfs.tid, "the next flush must get a new tid"
+        assert all(other.tid <= disk.tid for other in nodes.all_versions()), "a sound node must have the highest tid"
+        assert disk.tid > BLANK, "a sound node must be filled"
+        assert disk.tid >= client.durable_tid, "a sound node must have stored the durable content"
+        assert nodes.late_writes[node] is None, "a sound node has no late write"
         for number in DIRECTORIES:
             assert nodes.directories[node][number].entry.tid == disk.tids[number], "a directory has its disk's tid"
         for place, entry, stored in zip(nodes.places, nodes.tables[node], disk.entries, strict=True):

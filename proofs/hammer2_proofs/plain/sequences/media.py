@@ -12,6 +12,8 @@ from hammer2_plain.structures import Chain
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType
 
 EPOCH: Final = 1 << 32
+BLANK: Final = 0
+"""The tids of a blank disk."""
 ROOT: Final = 0
 DIRECTORIES: Final = range(2)
 RETIRED_DIRECTORY: Final = 2
@@ -73,6 +75,13 @@ class Disk(NamedTuple):
     def contents(self) -> list[bytes | None]:
         """Return what stands in each place."""
         return [None if entry is None else entry.content for entry in self.entries]
+
+
+class LateWrite(NamedTuple):
+    """What a write that has timed out will store if it lands."""
+
+    disk: Disk
+    volume_tid: int
 
 
 class State(Enum):

@@ -12,7 +12,8 @@ FORMS: Final[dict[str, list[list[str]]]] = {
     **{name: [parameters] for name, parameters in PARAMETERS.items()},
     "look_up": [[], ["key_beg", "key_end"]],
     "write": [[], ["front", "back"]],
-    "mount": [[], ["after_a_restart"]],
+    "mount": [[], ["after_a_restart"], ["after_a_restart", "absent"]],
+    "land": [["node"], ["node", "is_stored"]],
     "restart": [[]],
     "stop": [["node"]],
     "revive": [["node"]],
@@ -43,6 +44,7 @@ def require_step(name: str, arguments: Sequence[int], slots: range, places: Sequ
         expected = " or ".join(f"({', '.join(form)})" for form in FORMS[name])
         raise ValueError(f"{name} takes the arguments {expected}, and not {tuple(arguments)}")
     allowed: dict[str, Sequence[int]] = {"node": slots, "number": DIRECTORIES, "front": range(256), "back": range(256)}
+    allowed["absent"] = allowed["asked"] = range(1 << len(slots))
     allowed["key"] = sorted({place.key for place in places})
     for parameter, argument in zip(forms[0], arguments, strict=True):
         if argument not in allowed.get(parameter, [argument]):

@@ -23,7 +23,7 @@ FAILING_WHILE_DOWN: Final = (
     *(Fault.FLUSH, Fault.COPY, Fault.REMOUNT, Fault.PROMISE, Fault.RESTAMP),
 )
 DISCONNECTS: Final = (Fault.DISCONNECT, Fault.DISCONNECT_IN_DIRECTORY)
-ON_A_NODE: Final = ("resync", "disconnect", "stop", "revive", "scramble", "raise_epoch")
+ON_A_NODE: Final = ("resync", "disconnect", "stop", "revive", "scramble", "raise_epoch", "land", "replace_disk")
 """The steps whose first argument is a node."""
 LETTERS: Final = 250
 """The contents of successive writes repeat after so many."""
@@ -153,7 +153,11 @@ class Run:
             case "revive", (node,):
                 self.nodes.down.discard(node)
             case "restart" | "mount", ():
-                self._step("mount", name == "restart")
+                self._step("mount", name == "restart", 0)
+            case "mount", (after_a_restart,):
+                self._step("mount", after_a_restart, 0)
+            case "land", (node,):
+                self._step("land", node, True)
             case "look_up", ():
                 self._step("lock_directory", ROOT)
                 self._step("look_up", 0, 0)
@@ -292,6 +296,9 @@ def drawn(client: Client) -> Iterator[str]:
             f"disk {files(disk.contents())} at tid {tid_text(disk.tid)}",
             f"volume tid {tid_text(nodes.volume_tids[slot])}",
         ]
+        if late := nodes.late_writes[slot]:
+            tids = f"tid {tid_text(late.disk.tid)} and volume tid {tid_text(late.volume_tid)}"
+            words.append(f"a late write of {files(late.disk.contents())} at {tids}")
         if nodes.errors[slot] != slot + 1:  # only z3 chooses other errors
             words.append(f"fails with error {nodes.errors[slot]}")
         yield f"  node {slot}  {', '.join(words)}"

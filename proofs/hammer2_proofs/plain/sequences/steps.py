@@ -4,15 +4,15 @@ import inspect
 from collections.abc import Callable
 from typing import Final
 
-from hammer2_proofs.plain.sequences import directory, recovery
+from hammer2_proofs.plain.sequences import directory, liveness, recovery
 from hammer2_proofs.plain.sequences.media import EPOCH
 from hammer2_proofs.plain.sequences.theorem import Client
 
 STEPS: Final[dict[str, Callable[..., None]]] = {
     step.__name__: step
     for step in (
-        *(recovery.flush, recovery.resync, recovery.mount),
-        *(recovery.disconnect, recovery.scramble, recovery.raise_epoch),
+        *(recovery.flush, recovery.resync, recovery.mount, recovery.store, recovery.read_roots, liveness.heal),
+        *(recovery.disconnect, recovery.scramble, recovery.raise_epoch, recovery.land, recovery.replace_disk),
         *(directory.lock_directory, directory.lock_kept, directory.read, directory.add_reference),
         *(directory.unlock, directory.unlock_directory, directory.forget),
         *(directory.write, directory.look_up, directory.scan_on, directory.peek, directory.parent),
@@ -27,7 +27,7 @@ OPERATIONS: Final = (
     *("lookups.lookup_init", "lookups.lookup", "lookups.next", "lookups.lookup_done", "ascent.parent"),
     *("accessors.bref", "accessors.rdata", "accessors.wdata", "writes.modify", "writes.modsync"),
     *("topology.create", "topology.delete", "topology.rename", "topology.move"),
-    *("failures.disconnect", "failures.flush", "failures.resync", "failures.mount"),
+    *("failures.disconnect", "failures.flush", "failures.resync", "failures.mount", "healing.heal"),
 )
 """A copy is proved only if the proof has reached each of these in the copy's own files."""
 
@@ -38,9 +38,9 @@ def is_possible(client: Client, name: str, *arguments: int) -> bool:
     has_entry = has_directory and has_file and client.nodes.places[client.place].directory == client.number
     is_idle = not has_directory and not has_file
     match name:
-        case "flush" | "resync":
-            is_allowed = is_idle and client.flushes < EPOCH - 1  # the client must mount before its epoch ends
-        case "mount":
+        case "flush" | "store" | "resync":
+            is_allowed = is_idle and (client.is_soft or client.flushes <= EPOCH - 2)  # heal renews the epoch
+        case "mount" | "read_roots" | "heal":
             is_allowed = is_idle
         case "lock_directory":
             is_allowed = not has_directory

@@ -30,6 +30,7 @@ resync and the mount. They read only the port's results, its marks, and the call
 decides and records the faults. z3 proves this text, and the machine and the search run it.
 """
 
+from enum import IntEnum
 from typing import Any
 
 from hammer2_proofs.plain.sequences.faults import Fault
@@ -44,8 +45,19 @@ HARMFUL = (
 """After these, the client cannot know what the node holds."""
 
 
+class Certainty(IntEnum):
+    """Whether there is a change. The port may count a refused write as one, or not."""
+
+    NO = 0
+    PERHAPS = 1
+    YES = 2
+
+
 class Client:
     """A client of two directories. The nodes are masters and slaves, or else soft masters and soft slaves."""
+
+    demands_reports = True
+    """Whether a flush must report dropped writes, and a resync that it has copied nothing. ``conform`` asks neither."""
 
     def __init__(self, nodes: Nodes, roles: list[int], nmasters: int) -> None:
         self.nodes: Any = nodes  # it has only those calls of Below that the steps make
@@ -58,6 +70,8 @@ class Client:
         self.expected = nodes.disks[0].contents()  # what stands in each place
         self.durable = self.expected.copy()  # what a quorum of sound masters has last had on its disks
         self.durable_time = 0
+        self.unflushed = Certainty.NO  # a change has been made since then, and since the last mount
+        self.dropped = Certainty.NO  # a mount has come after such a change, and no flush has said so
 
         self.directory: Any = None  # a locked cluster
         self.number = ROOT  # that directory's
@@ -73,14 +87,15 @@ class Client:
         self.is_found = False  # a search has returned it, so a scan can go on from it
         self.has_second_reference = False
 
-        self.keepers, self.electors = set(self.masters), set(self.masters)  # only invariant.py reads these quorums
+        self.durable_tid, self.epoch = 1, 0  # only invariant.py reads these
 
     def end_step(self) -> None:
         """Check the record of a step, and clear it."""
         nodes = self.nodes
         assert nodes.unretired <= nodes.pfs.behind, "after a remount, a node's old chains must be retired"
-        for node, disk in enumerate(nodes.disks):
+        for disk in nodes.all_versions():
             assert disk.time < nodes.time or disk.contents() == self.expected, "a flush must store what stands"
+        for node in nodes.slots:
             assert len(nodes.referenced_files(node)) <= 1, "no reference may be left"
         nodes.begin_step()
 
@@ -129,6 +144,10 @@ class Client:
         if self.is_soft:
             return bool(masters)
         return 2 * len(masters) > max(self.nmasters, len(self.masters))
+
+    def can_mount(self, masters: set[int]) -> bool:
+        """Return whether these are a quorum, or all soft masters."""
+        return masters == self.masters if self.is_soft else self.is_quorum(masters)
 
     def may_return(self, disk: Disk) -> bool:
         """Return whether a mount may show this disk."""

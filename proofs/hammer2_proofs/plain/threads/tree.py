@@ -321,6 +321,10 @@ class Tree:
 
     # Writes
 
+    def has_room(self, _chain: Chain, _is_delete: bool) -> bool:
+        """A refusal at this point takes no lock and changes nothing, so threads need not be tried with it."""
+        return True
+
     def chain_modify(self, chain: Chain, _flags: int) -> None:
         """Load a chain, and give it a new block. After a failure, that block stays unfilled."""
         self._require_exclusive(chain)

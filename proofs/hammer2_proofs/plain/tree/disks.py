@@ -2,12 +2,16 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Final
 
 from hammer2_plain.structures import Blockref, Chain, Cluster, Item, Pfs, owner_of
 from hammer2_proofs.plain.threads.tree import JUNK, Block, Node, block, covers, entries_of, first_entry
 from hammer2_proofs.plain.threads.unguarded import Unchecked
-from hammer2_proofs.plain.tree.faults import DISCONNECTS, DISK_FAILS, UNFILLED, Faults
+from hammer2_proofs.plain.tree.faults import DISCONNECTS, DISK_FAILS, FILLED_UP, UNFILLED, Faults
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error
+
+FIRST_TID: Final = 1
+"""With 0, the disks would be blank."""
 
 
 def chains_from(chain: Block) -> Iterator[Block]:
@@ -46,8 +50,13 @@ class StoredTree(Unchecked):
         self.nodes = nodes
         faults.before_waiting = self.let_nodes_disconnect
         self.slots = range(len(nodes))
+        self.pfs.tid = FIRST_TID
+        for chain in self.blocks:
+            chain.bref.mirror_tid = FIRST_TID
         self.disks = [clone(self.root_of(slot), slot) for slot in self.slots]
-        self.volume_tids = [0 for _ in self.slots]
+        self.other_roots = [self._clone_the_other_roots(slot) for slot in self.slots]
+        """What each disk holds beside the PFS, such as its snapshots."""
+        self.volume_tids = [FIRST_TID for _ in self.slots]
         self.disconnected: set[int] = set()
         """The nodes that have disconnected since their last remount."""
 
@@ -107,6 +116,10 @@ class StoredTree(Unchecked):
                 return self.blocks[-1]
         return None
 
+    def has_room(self, chain: Chain, _is_delete: bool) -> bool:
+        """A node can be full at any write."""
+        return not self._has_fault(block(chain), FILLED_UP)
+
     def chain_create(
         self, parent: Item, child: Item, pmp: Pfs | None, key: int, keybits: int, type: int, bytes: int, flags: int
     ) -> int:
@@ -126,6 +139,10 @@ class StoredTree(Unchecked):
         self.disks[slot] = clone(root, slot)
         self.volume_tids[slot] = max(self.volume_tids[slot], root.bref.mirror_tid)
 
+    def _clone_the_other_roots(self, slot: int) -> list[Block]:
+        roots = entries_of(block(self.super_roots.member(slot))).values()
+        return [clone(root, slot) for root in roots if root.name != "root"]
+
     def _reply(self, slot: int) -> int:
         return Error.IO if self._fails_to(slot, "reply") else 0
 
@@ -135,11 +152,12 @@ class StoredTree(Unchecked):
         if slot in self.disconnected or self._fails_to(slot, "flush"):
             return Error.IO
         stamp(self.root_of(slot), tid)
+        self.other_roots[slot] = self._clone_the_other_roots(slot)
         self._store(slot, self.root_of(slot))
         return self._reply(slot)
 
     def copy(self, source: int, slot: int) -> int:
-        """Give a disk the content, the tids and the indirect blocks of another."""
+        """Give a disk the content, the tids and the indirect blocks of another's PFS. Its other roots stay."""
         if self._fails_to(slot, f"copy node {source}"):
             return Error.IO
         self._store(slot, self.disks[source])
@@ -149,8 +167,10 @@ class StoredTree(Unchecked):
         """Replace a node's memory by its disk."""
         if self._fails_to(slot, "remount"):
             return Error.IO
-        root = self.root.array[slot].chain = clone(self.disks[slot], slot)
-        self.blocks = [*(chain for chain in self.blocks if chain.hmp != slot), *chains_from(root)]
+        above = block(self.super_roots.member(slot))
+        above.children = [clone(root, slot, above) for root in (self.disks[slot], *self.other_roots[slot])]
+        self.root.array[slot].chain = above.children[0]
+        self.blocks = [*(chain for chain in self.blocks if chain.hmp != slot), *chains_from(above)]
         self.disconnected.discard(slot)
         return 0
 

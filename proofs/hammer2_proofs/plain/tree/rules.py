@@ -7,13 +7,14 @@ from types import ModuleType
 from typing import Final, NamedTuple
 
 from hammer2_plain import failures
+from hammer2_plain.structures import ERROR_WRITES_LOST
 from hammer2_proofs.plain.threads.interleave import REFUSED, Call, leak, perform
 from hammer2_proofs.plain.threads.schedules import Stopped
 from hammer2_proofs.plain.threads.serial_model import Element, Refused
 from hammer2_proofs.plain.threads.tree import JUNK, KEYBITS, NO_ROOM, Block, Node, entries_of
 from hammer2_proofs.plain.tree.calls import Model
 from hammer2_proofs.plain.tree.disks import StoredTree, chains_from
-from hammer2_proofs.plain.tree.faults import UNREADABLE, Fault, Faults
+from hammer2_proofs.plain.tree.faults import FILLED_UP, UNREADABLE, Fault, Faults
 from hammer2_proofs.support.broken_rule import first_frames, rule_broken_by
 from hammer2_proofs.support.cpu_timer import restart_cpu_limit
 from hammer2_spec.vocabulary import BrefType, ChainFlag, PfsType
@@ -25,7 +26,7 @@ AS_BEFORE: Final = "a refused create or move changes nothing"
 RESULT: Final = "a call returns what the tree holds"
 SUCCEEDS: Final = "a call without a fault succeeds if a quorum is unmarked"
 NO_MARK: Final = "a call without a fault marks no master"
-QUORUM_STAYS: Final = "failed reads alone do not cost the quorum"
+QUORUM_STAYS: Final = "failed reads and full disks alone do not cost the quorum"
 DURABLE: Final = "a mount keeps every successful flush"
 NO_LEAK: Final = "no lock and no reference is left over"
 PRECONDITIONS: Final = "each call of the chain layer is allowed"
@@ -138,14 +139,19 @@ class Client:
             self._call(step)
 
     def _flush_or_resync(self, call: Call) -> None:
-        tree, had_quorum = self.tree, self.has_quorum()
+        tree, must_succeed = self.tree, self.has_quorum()
         self.flushed.append(self.model)
         if call.function == "resync":
+            must_succeed = must_succeed and self.unmarked_masters() != {*call.arguments}  # it needs another source
             error = perform(partial(failures.resync, tree, tree.pfs), call, {}, Refused)
-        elif not (error := failures.flush(tree, tree.pfs, self.is_soft)):
-            self.flushed = [self.model]
+        else:
+            error = failures.flush(tree, tree.pfs, self.is_soft)
+            if error == ERROR_WRITES_LOST:  # it comes only once, and the theorem says when
+                error = failures.flush(tree, tree.pfs, self.is_soft)
+            if not error:
+                self.flushed = [self.model]
         self._require_one_of([self.model], BEFORE_OR_AFTER)
-        self._require_a_fault(had_quorum and error != 0)
+        self._require_a_fault(must_succeed and error != 0)
 
     def _call(self, step: Step) -> None:
         call, callers = step.call, self.callers[step.references]
@@ -169,9 +175,9 @@ class Client:
         marks = f"the marked nodes are {sorted(self.tree.pfs.behind)}"
         if not self.faults.occurred and self.unmarked_masters() != masters:
             raise Broken(NO_MARK, marks)
-        only_reads_failed = all(UNREADABLE in fault.text for fault in self.faults.occurred)
+        are_harmless = all(UNREADABLE in fault.text or FILLED_UP in fault.text for fault in self.faults.occurred)
         # The undo of a move that has found no room must read too.
-        if had_quorum and not self.has_quorum() and only_reads_failed and NO_ROOM not in call.arguments:
+        if had_quorum and not self.has_quorum() and are_harmless and NO_ROOM not in call.arguments:
             raise Broken(QUORUM_STAYS, marks)
 
     def _predict(self, call: Call, changes: int) -> tuple[object, Model]:

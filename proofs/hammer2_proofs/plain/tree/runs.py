@@ -8,7 +8,16 @@ from typing import Final, NamedTuple
 from hammer2_proofs.plain.threads.interleave import Call
 from hammer2_proofs.plain.threads.tree import NO_ROOM, Node
 from hammer2_proofs.plain.tree.calls import FURTHER, OF_THE_CALLERS, Model
-from hammer2_proofs.plain.tree.faults import DISCONNECTS, DISK_FAILS, FULL, UNFILLED, UNREADABLE, UNWRITABLE, Fault
+from hammer2_proofs.plain.tree.faults import (
+    DISCONNECTS,
+    DISK_FAILS,
+    FILLED_UP,
+    FULL,
+    UNFILLED,
+    UNREADABLE,
+    UNWRITABLE,
+    Fault,
+)
 from hammer2_proofs.plain.tree.rules import Broken, Callers, Client, Step
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.shrinking import shrink, without_blocks
@@ -30,9 +39,9 @@ INSERTIONS: Final = ("create", "add", "rename")
 Rates = dict[str, float]
 """The probability of each kind of fault at one chance. Most steps have one kind, which can strike several nodes."""
 IN_A_SEARCH: Final = f"{DISCONNECTS} before the client searches"
-MIXED: Final[Rates] = {UNREADABLE: 0.05, UNWRITABLE: 0.1, UNFILLED: 0.1, FULL: 0.3, DISCONNECTS: 0.01}
+MIXED: Final[Rates] = {UNREADABLE: 0.05, UNWRITABLE: 0.1, UNFILLED: 0.1, FULL: 0.3, FILLED_UP: 0.1, DISCONNECTS: 0.01}
 IN_READS: Final[tuple[Rates, ...]] = ({}, {}, {UNREADABLE: 0.2}, {DISCONNECTS: 0.03}, {IN_A_SEARCH: 0.8})
-IN_WRITES: Final[tuple[Rates, ...]] = ({}, {UNREADABLE: 0.25}, {UNREADABLE: 0.25}, MIXED)
+IN_WRITES: Final[tuple[Rates, ...]] = ({}, {UNREADABLE: 0.25}, {UNREADABLE: 0.25}, {FILLED_UP: 0.5}, MIXED)
 IN_CREATIONS: Final[tuple[Rates, ...]] = ({}, {}, {FULL: 0.4}, {UNFILLED: 0.4}, MIXED)
 IN_MOVES: Final[tuple[Rates, ...]] = ({}, {FULL: 0.5}, {FULL: 0.5}, {DISCONNECTS: 0.03}, MIXED)
 IN_THE_RECOVERY: Final[tuple[Rates, ...]] = ({}, {}, {}, {DISK_FAILS: 0.2, DISCONNECTS: 0.05})

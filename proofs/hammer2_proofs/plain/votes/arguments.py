@@ -53,7 +53,9 @@ class Arguments(Unknowns):
         types = self.beginning([self._role() for _ in self._slots])
         self._wishes[0].extend([types.entries[0][0], *(-when for when, _ in reversed(types.entries))])
         nmasters = self._number(0, NMASTERS_MAX, usual=1)
-        return self._object("Pfs", types=types, nmasters=nmasters, behind=self._any_slots())
+        return self._object(
+            "Pfs", types=types, nmasters=nmasters, behind=self._any_slots(), unflushed=self._any_slots()
+        )
 
     @cached_property
     def pmp(self) -> Value:

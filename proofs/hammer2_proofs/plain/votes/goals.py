@@ -35,7 +35,9 @@ REFUSE: Final = Subject("vote.refuse", ("cluster",), VOTE)
 IDENTITY_OF: Final = Subject("vote.identity_of", ("chain",))
 WINNERS: Final = Subject("vote.winners", ("cluster", "voters", "answers"))
 NEW_MARKS: Final = Subject("marks.new_marks", ("pfs", "took", "touched"))
-NOTE_WRITE: Final = Subject("marks.note_write", ("pmp", "took", "touched"), ("behind",), keywords=("took", "touched"))
+NOTE_WRITE: Final = Subject(
+    "marks.note_write", ("pmp", "took", "touched"), ("behind", "unflushed"), keywords=("took", "touched")
+)
 NOTE_DAMAGE: Final = Subject("marks.note_damage", ("cluster", "slot", "written"), ("flags",))
 COPY_INODE: Final = Subject("writes.copy_inode", ("edited", "own"), ("own",))
 
