@@ -161,6 +161,7 @@ class Store:
         """Take the step of the sync thread. It is refused if a node that is up stays marked."""
         down = set(self.nodes.down)
         healing.heal(self.nodes, self.pfs)
+        self.pfs.dropped.clear()  # the callers of those writes have learnt from a failed flush that they may be lost
         if self.pfs.behind - down:
             raise Refused
 

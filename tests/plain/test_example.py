@@ -25,9 +25,13 @@ from tests.support.paths import ROOT
 
 EXAMPLE = ROOT / "examples" / "repaired"
 FEW_CASES = ("--slots=1", "--examples=5")
-ALL_MASTERS = Edit("hammer2_plain.failures:mount", "not is_soft", "False")
-NAIVE_MAJORITY = Edit(ALL_MASTERS.place, "count_masters(pfs, is_soft)", "count_masters(pfs, is_soft) // 2 + 1")
-"""Together with the first edit, a mount takes the newest of any majority, and writes nothing."""
+ALL_MASTERS = Edit("hammer2_plain.failures:can_mount", " // 2 + 1", "")
+NAIVE_MAJORITY = Edit(
+    "hammer2_plain.failures:mount",
+    "return recover(disks, pfs, tids)",
+    "pfs.tid = max([1, *tids.values()]); return recover_soft(disks, pfs, tids) if can_mount(pfs, 0, len(tids)) else 3",
+)
+"""A mount takes the newest of any majority, and writes nothing."""
 NO_RESTAMP = Edit("hammer2_plain.failures:recover", "disks.restamp(slot, first)", "0")
 NO_PROMISE = Edit(NO_RESTAMP.place, "disks.promise(slot, first)", "0")
 ONE_CLIENT = ("--accept=one-client", "--accept=no-concurrency", "--accept=no-partition")
@@ -103,6 +107,7 @@ def test_a_creation_marks_a_damaged_node_before_it_unlocks_the_parent():
     below = SimpleNamespace(
         kmalloc=structures.Cluster,
         kfree=lambda _: None,
+        has_room=lambda *_: True,
         chain_modify=modify,
         chain_create=damage,
         chain_unlock=lambda _: marks_at_unlocks.append(set(pfs.behind)),
@@ -130,7 +135,7 @@ def test_a_mount_that_needs_all_masters_is_not_available_and_its_safety_is_still
 @pytest.mark.parametrize(
     ("edits", "verdicts"),
     first_in_ci(
-        ([ALL_MASTERS, NAIVE_MAJORITY], ("failed", "undecided")),
+        ([NAIVE_MAJORITY], ("failed", "undecided")),
         ([NO_RESTAMP], ("failed", "undecided")),
         ([NO_PROMISE], ("passed", "failed")),  # the vote on the file refuses the two versions at one tid
     ),
@@ -143,7 +148,7 @@ def test_the_scripted_scenarios_find_a_simpler_mount(conform, tmp_path, edits, v
 
 @pytest.mark.long
 def test_the_random_scenarios_find_the_naive_mount(tmp_path):
-    adapter = copy_with(tmp_path / "wrong", ALL_MASTERS, NAIVE_MAJORITY) / "adapter.py"
+    adapter = copy_with(tmp_path / "wrong", NAIVE_MAJORITY) / "adapter.py"
     with closing(Examination([sys.executable, str(adapter)], 30)) as examination:
         found = search(examination, 200, 1, lambda _: None, Guarantees(strict=False))
     assert found.breach.rules[0] is SURVIVES
@@ -157,7 +162,7 @@ def test_the_design_passes_a_few_runs():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("edits", "rule"),
-    [([ALL_MASTERS], "every_state_can_heal"), ([ALL_MASTERS, NAIVE_MAJORITY], "nodes_at_one_tid_agree")],
+    [([ALL_MASTERS], "every_state_can_heal"), ([NAIVE_MAJORITY], "nodes_at_one_tid_agree")],
     ids=["all masters", "naive majority"],
 )
 def test_the_design_fails_with_a_simpler_mount(edits, rule):

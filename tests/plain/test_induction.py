@@ -105,10 +105,12 @@ def test_no_pass_is_possible_before_the_proof_has_reached_each_operation():
     assert proof.run_induction(others) is ExitStatus.AGREE
     with pytest.raises(ClickException, match=r"topology\.move"):
         proof.require_all_operations()
-    assert proof.run_induction([move]) is ExitStatus.AGREE
+    assert proof.run_induction([move, Case(1, "soft", "mount")]) is ExitStatus.AGREE
     proof.require_all_operations()
     left = " ".join(proof.not_proved())
-    assert [name for name in ("modsync", "failures.py", "lookups.py", "topology.py") if name in left] == []
+    assert [
+        name for name in ("modsync", "failures.py", "healing.py", "lookups.py", "topology.py") if name in left
+    ] == []
     assert "restart_at_the_directory" in left  # a search calls it only in a branch that these steps never take
 
 

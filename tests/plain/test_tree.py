@@ -5,11 +5,17 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from examples.repaired import callers
 from hammer2_oracle.cli import main
+from hammer2_plain import failures, healing
 from hammer2_proofs.plain.testing import Request, pieces_of
+from hammer2_proofs.plain.threads.tree import Node, entries_of
 from hammer2_proofs.plain.tree import rules
+from hammer2_proofs.plain.tree.disks import StoredTree
+from hammer2_proofs.plain.tree.faults import Faults
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.pieces import NotPassed
+from hammer2_spec.vocabulary import PfsType
 from tests.plain.test_commands import replay, run
 from tests.support.port_kit import replace_once
 
@@ -27,8 +33,8 @@ DELETE_AND_RENAME = """check(topology.delete(below, old_parent, copy_of(held, en
 REPAIRS = {
     "callers-delete-and-then-rename": ("callers.py", MOVE, DELETE_AND_RENAME, rules.AS_BEFORE),
     "F51-a-marked-node-votes": (LOOKUPS, "if error_of(cparent, slot):", "if cparent.member(slot).error:", rules.RESULT),
-    "F52-in-create": (TOPOLOGY, "begin_insertion(below, cparent, slots)", "pass", rules.ONE_TID),
-    "F52-in-move": (TOPOLOGY, "begin_insertion(below, target, movable(source, target, cluster))", "", rules.ONE_TID),
+    "F52-in-create": (TOPOLOGY, "begin_insertion(below, cparent, slots)", "True", rules.ONE_TID),
+    "F52-in-move": (TOPOLOGY, "begin_insertion(below, target, movable(source, target, cluster))", "1", rules.ONE_TID),
     "F53-an-unfilled-entry": (TOPOLOGY, " or (chain is not None and chain.error != 0)", "", rules.ONE_TREE),
     "F54-a-hopeless-write": (WRITES, "if not is_enough(cluster, set(able)):", "if False:", rules.QUORUM_STAYS),
     "put-back-without-a-lookup": (
@@ -51,6 +57,12 @@ OTHER_EDITS = {
         "cluster.member(slot), nradix,",
         "cluster.member(slot), nradix + 1,",
         rules.BEFORE_OR_AFTER,
+    ),
+    "resize-on-full-disks": (
+        WRITES,
+        "        return ERROR_NO_ROOM\n    for slot in slots:",
+        "        pass\n    for slot in slots:",
+        rules.QUORUM_STAYS,
     ),
     "mount-takes-the-oldest": (FAILURES, "max(voters.values())", "min(voters.values())", rules.DURABLE),
 }
@@ -81,3 +93,13 @@ def test_a_failure_of_other_callers_is_repeated_by_its_last_line(copy):
     assert "ZeroDivisionError" in failed.stdout
     assert failed.stdout.count("\nstep ") == 1
     assert replay(failed).stdout == failed.stdout
+
+
+def test_a_resync_keeps_a_flushed_snapshot_that_its_source_lacks():
+    tree = StoredTree((Node(PfsType.MASTER, 9),) * 3, Faults())
+    tree.disconnect(0)
+    callers.snapshot(tree, "7")
+    assert (failures.flush(tree, tree.pfs), healing.heal(tree, tree.pfs)) == (0, 0)
+    tree.disconnect(1)
+    assert healing.heal(tree, tree.pfs) == 0  # it copies node 0
+    assert [7 in entries_of(chain) for chain in tree.super_roots.members().values()] == [False, True, True]

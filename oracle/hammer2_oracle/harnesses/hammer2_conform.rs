@@ -31,6 +31,10 @@ pub const CLUSTER_ZFLAGS: u32 = 0x3F00;
 pub const CHAIN_DAMAGED: u32 = 0x4000_0000;
 /// The upper half of a tid counts mounts, and the lower half the flushes of one mount.
 pub const EPOCH: u64 = 0x1_0000_0000;
+/// The root's tid on a disk that is formatted, and not yet filled.
+pub const BLANK: u64 = 0;
+pub const ERROR_NO_ROOM: i32 = 4;
+pub const ERROR_WRITES_LOST: i32 = 5;
 
 // The fields of an inode's data.
 pub const PFS_SUBTYPE: usize = 0x003;

@@ -1,5 +1,7 @@
 //! An example port: three operations of locking.py, and the recovery of failures.py. Add your own here.
 //!
+//! The recovery lacks what conform cannot test: heal, the report of dropped writes, and a first mount of blank disks.
+//!
 //! SPDX-License-Identifier: BSD-3-Clause
 
 use std::rc::Rc;
@@ -52,10 +54,10 @@ impl Port for Example {
     /// Make the accepted writes durable. Return 0 if a quorum has stored them.
     fn flush(disks: &dyn Disks, pfs: &Pfs, is_soft: bool) -> i32 {
         let masters = masters_of(pfs, is_soft);
-        pfs.tid.set(pfs.tid.get() + 1);
+        let tid = next_tid(disks, pfs, is_soft);
         for slot in masters.iter() {
             // Look only now, because a node can disconnect while an earlier one is flushed.
-            if !pfs.behind.get().contains(slot) && disks.sync(slot, pfs.tid.get()) != 0 {
+            if !pfs.behind.get().contains(slot) && disks.sync(slot, tid) != 0 {
                 mark(pfs, Slots::only(slot));
             }
         }
@@ -71,9 +73,6 @@ impl Port for Example {
         let is_soft = nodes_of(pfs, true).contains(slot);
         Self::flush(disks, pfs, is_soft); // the copy reads a disk; go on without a quorum, which may need this node
         let sources = masters_of(pfs, is_soft) - pfs.behind.get();
-        if sources == Slots::only(slot) {
-            return 0; // no other node has a better copy
-        }
         for source in (sources - Slots::only(slot)).iter() {
             if disks.copy(source, slot) != 0 {
                 continue; // the source may have a bad block, and a failed read marks nobody
@@ -104,8 +103,7 @@ impl Port for Example {
         if tids.len() < masters.len() {
             return Error::INCOMPLETE; // the missing one may have the only copy of a flush
         }
-        let (tid, slots) = newest(&tids);
-        pfs.tid.set(pfs.tid.get().max(tid));
+        let (_, slots) = newest(&tids);
         slots.iter().for_each(|slot| unmark(pfs, slot));
         0
     }
@@ -152,13 +150,27 @@ fn majority(pfs: &Pfs) -> usize {
     masters_of(pfs, false).len().max(pfs.nmasters) / 2 + 1
 }
 
-/// Other clusters may still refer to the node's old chains, so retire those.
+/// Soft masters need no epoch, because a mount reads them all.
+fn next_tid(disks: &dyn Disks, pfs: &Pfs, is_soft: bool) -> u64 {
+    if is_soft {
+        let unmarked = masters_of(pfs, is_soft) - pfs.behind.get();
+        return unmarked.iter().map(|slot| disks.root_tid(slot)).fold(0, u64::max) + 1;
+    }
+    pfs.tid.set(pfs.tid.get() + 1);
+    pfs.tid.get()
+}
+
+/// Other clusters may still refer to the node's old chains, so retire those. A blank disk has no vote.
 fn remount(disks: &dyn Disks, slot: usize) -> i32 {
     let error = disks.remount(slot);
-    if error == 0 {
-        disks.retire(slot);
+    if error != 0 {
+        return error;
     }
-    error
+    disks.retire(slot);
+    if disks.root_tid(slot) == BLANK {
+        return Error::INCOMPLETE;
+    }
+    0
 }
 
 /// Return the highest tid, and the slots that have it.

@@ -3,6 +3,8 @@
  *
  *     cc -o port recovery_example.c && hammer2-cluster conform -- ./port
  *
+ * It lacks what conform cannot test: heal, the report of dropped writes, and a first mount of blank disks.
+ *
  * SPDX-License-Identifier: BSD-3-Clause
  */
 #define H2O_RECOVERY
@@ -73,13 +75,14 @@ static slots_t newest(slots_t nodes, const hammer2_tid_t *tids) {
     return slots;
 }
 
-/* Other clusters may still refer to the node's old chains, so retire those. */
+/* Other clusters may still refer to the node's old chains, so retire those. A blank disk has tid 0, and no vote. */
 static int remount(hammer2_pfs_t *pfs, int slot) {
     int error = hammer2_disk_remount(pfs, slot);
 
-    if (!error)
-        hammer2_disk_retire(pfs, slot);
-    return error;
+    if (error)
+        return error;
+    hammer2_disk_retire(pfs, slot);
+    return hammer2_disk_root_tid(pfs, slot) ? 0 : HAMMER2_ERROR_INCOMPLETE;
 }
 
 /* A node that has gone may have lost what it had not flushed. */
@@ -87,13 +90,25 @@ void hammer2_recovery_disconnect(hammer2_pfs_t *pfs, int slot) {
     pfs->behind |= ONLY(slot);
 }
 
+/* Soft masters need no epoch, because a mount reads them all. */
+static hammer2_tid_t next_tid(hammer2_pfs_t *pfs, int is_soft) {
+    hammer2_tid_t highest = 0;
+
+    if (!is_soft)
+        return ++pfs->tid;
+    FOR_EACH_SLOT(slot, masters_of(pfs, is_soft) & ~pfs->behind) {
+        highest = higher(highest, hammer2_disk_root_tid(pfs, slot));
+    }
+    return highest + 1;
+}
+
 /* Make the accepted writes durable. Return 0 if a quorum has stored them. */
 int hammer2_recovery_flush(hammer2_pfs_t *pfs, int is_soft) {
     slots_t masters = masters_of(pfs, is_soft);
+    hammer2_tid_t tid = next_tid(pfs, is_soft);
 
-    pfs->tid++;
     FOR_EACH_SLOT(slot, masters & ~pfs->behind) { /* a node can disconnect while an earlier one is flushed */
-        if (hammer2_disk_sync(pfs, slot, pfs->tid))
+        if (hammer2_disk_sync(pfs, slot, tid))
             pfs->behind |= ONLY(slot);
     }
     return count(masters & ~pfs->behind) < (is_soft ? 1 : majority(pfs)) ? HAMMER2_ERROR_INCOMPLETE : 0;
@@ -106,8 +121,6 @@ int hammer2_recovery_resync(hammer2_pfs_t *pfs, int slot) {
     hammer2_recovery_flush(pfs, is_soft); /* the copy reads a disk; go on without a quorum, which may need this node */
     slots_t sources = masters_of(pfs, is_soft) & ~pfs->behind;
 
-    if (sources == ONLY(slot))
-        return 0; /* no other node has a better copy */
     FOR_EACH_SLOT(source, sources & ~ONLY(slot)) {
         if (hammer2_disk_copy(pfs, source, slot))
             continue;              /* the source may have a bad block, and a failed read marks nobody */
@@ -162,10 +175,7 @@ int hammer2_recovery_mount(hammer2_pfs_t *pfs, int is_soft) {
         return recover(pfs, mounted, tids);
     if (mounted != masters)
         return HAMMER2_ERROR_INCOMPLETE; /* the missing one may have the only copy of a flush */
-    FOR_EACH_SLOT(slot, newest(mounted, tids)) {
-        pfs->tid = higher(pfs->tid, tids[slot]);
-        pfs->behind &= ~ONLY(slot);
-    }
+    pfs->behind &= ~newest(mounted, tids);
     return 0;
 }
 

@@ -134,7 +134,7 @@ def test_a_panic_in_resolve_fails_only_its_own_case(crate, capfd):
 
 @pytest.mark.slow
 def test_a_wrong_recovery_in_c_is_reported():
-    report = conform(build_c("    pfs->tid++;\n", ""))
+    report = conform(build_c("++pfs->tid", "pfs->tid"))
     assert (report["status"], [divergence["part"] for divergence in report["divergences"]]) == (1, ["recovery"])
 
 

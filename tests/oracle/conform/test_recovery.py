@@ -203,7 +203,7 @@ def test_a_failure_is_in_every_report_and_is_replayed_until_it_is_fixed():
     ("old", "new", "standing"),
     [
         ("    pfs.tid += 1\n", "    raise SystemExit(4)\n", "misbehaved"),
-        ("disks.sync(slot, pfs.tid)", "disks.sync(slot + 1, pfs.tid)", "differs"),
+        ("disks.sync(slot, tid)", "disks.sync(slot + 1, tid)", "differs"),
         ("    pfs.tid += 1\n", "    while True:\n        disks.root_tid(0)\n", "differs"),
     ],
     ids=["exits", "names a slot without a node", "never ends"],

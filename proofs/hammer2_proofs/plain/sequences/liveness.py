@@ -1,4 +1,4 @@
-"""The step ``heal`` of the theorem. A node is *broken* if it has any fault during the call, and otherwise it *works*."""
+"""The step ``heal`` of the theorem. A node is *broken* if it has any fault in the call, and otherwise it *works*."""
 
 from hammer2_plain import healing
 from hammer2_proofs.plain.sequences import recovery

@@ -3,9 +3,13 @@
 - **A directory is a map.** A search finds exactly the entries that stand, and a read returns the last write. So a
   deleted entry never returns, and a moved one has exactly one name. Only a mount can take back what was not flushed.
 - **A restart keeps whatever a successful flush has stored.** It shows all directories as that flush left them, or as a
-  later flush did, even a failed one. Each resync begins with a flush.
+  later flush did, even a failed one. Each resync begins with a flush. That holds however many disks are replaced
+  by blank ones, short of all. After a mount has come between a write and its flush, the next flush says so.
 - **A lock, search, write or flush succeeds exactly if a quorum is sound.** Under a lock, only the masters that it could
-  read count, and an insertion needs those that have room. A resync needs one sound source, and a mount a majority.
+  read count, and a write needs those that have room. A resync needs another sound master, and a mount a majority of
+  filled masters. A write for which no quorum has room marks nobody.
+- **The cluster heals.** If a majority of the masters works and is filled, or works and includes a sound one, one call
+  of ``heal`` restores a quorum. If all nodes work, it unmarks all. liveness.py has the cases of soft masters and tids.
 - The port marks exactly the nodes that are not sound, and leaves no lock and no reference over.
 
 A change *stands* if later calls must show it. A create or a move stands exactly if it succeeds. An edit, a delete or a
@@ -13,14 +17,15 @@ rename stands as soon as a sound master has it, even if the call is then refused
 
     event                                                   afterwards, the node is
     -----------------------------------------------------   -----------------------------------------------------------
-    it disconnects                                          not sound
+    it disconnects, hangs, or gets a blank disk             not sound
+    a copy to it is stored, but reports an error            not sound
     a write, a flush or a remount fails on it               not sound
     a refused create or move cannot be undone on it         not sound
     a write stands that it has missed; no slave takes any   not sound
     a read or a copy fails on it, or it has no room         as before, unless it misses a write for that reason
     its resync succeeds                                     sound
-    the client mounts                                       sound only if it is a master that promises the new epoch,
-                                                            has the newest root among those, and stores it in that epoch
+    the client mounts                                       sound only if it is a filled master that promises the new
+                                                            epoch, has the newest root among those, and restamps it
 
 The port may choose whether to mark a node that took no part in a refused insertion, or one that disconnects during a
 mount. ``parent`` may fail or succeed if a quorum can read the directory, but none can read the file too.

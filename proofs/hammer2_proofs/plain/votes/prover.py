@@ -189,9 +189,8 @@ class Prover:
             if is_object(value):
                 owners = known.get("chains") or [leaf for _, leaf in options(arguments[0])]
                 return part in subject.changes and any(value is each for each in owners)
-            return any(
-                value is (known["pfs"].behind if name == "behind" else known.get(name)) for name in subject.changes
-            )
+            containers = (vars(known["pfs"]) if "pfs" in known else {}) | known
+            return any(value is containers.get(name) for name in subject.changes)
 
         def call() -> Names:
             with interpreter.watching(f"a change to something that must stay in {function.__name__}", may_change):
