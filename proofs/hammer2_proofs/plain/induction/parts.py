@@ -97,7 +97,7 @@ class InParts(Fenced):
         return result
 
 
-def _any_outline(unknowns: Unknowns, slots: range) -> Outline:
+def _any_outline(unknowns: Any, slots: range) -> Outline:
     marks, unflushed, dropped, broken, remounted = (unknowns.subset(slots) for _ in range(5))
     roots, volumes, disks = (tuple(unknowns.number() for _ in slots) for _ in range(3))
     return Outline(marks, unflushed, dropped, unknowns.number(), roots, volumes, disks, broken, remounted)

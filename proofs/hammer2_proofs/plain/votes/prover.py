@@ -189,7 +189,7 @@ class Prover:
             if is_object(value):
                 owners = known.get("chains") or [leaf for _, leaf in options(arguments[0])]
                 return part in subject.changes and any(value is each for each in owners)
-            containers = (vars(known["pfs"]) if "pfs" in known else {}) | known
+            containers = {**(vars(known["pfs"]) if "pfs" in known else {}), **known}
             return any(value is containers.get(name) for name in subject.changes)
 
         def call() -> Names:
