@@ -17,7 +17,7 @@ from typing import cast
 import hammer2_cluster
 import hammer2_oracle
 from hammer2_plain import accessors, failures, healing, locking, lookups, writes
-from hammer2_plain.structures import Below, Cluster
+from hammer2_plain.structures import Below, Cluster, Pfs
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.media import ROOT, Disk, Entry, Place
 from hammer2_proofs.plain.sequences.nodes import Nodes
@@ -154,7 +154,7 @@ class Store:
 
     def restart(self) -> int:
         """Forget the client's memory, and return the result of the mount."""
-        self.pfs.behind, self.pfs.tid, self.pfs.unflushed, self.pfs.dropped = set(), 0, set(), set()
+        vars(self.pfs).update(vars(Pfs(self.pfs.types, self.pfs.nmasters)))
         return failures.mount(self.nodes, self.pfs)
 
     def resync(self) -> None:

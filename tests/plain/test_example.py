@@ -20,6 +20,7 @@ from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injecte
 from hammer2_proofs.original.interleavings import check_implementation
 from hammer2_spec.original.semantics import REPAIRED, parse
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, PfsType
+from tests.plain.wrong_copies import WRONG_COPIES
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
@@ -27,13 +28,11 @@ EXAMPLE = ROOT / "examples" / "repaired"
 FEW_CASES = ("--slots=1", "--examples=5")
 ALL_MASTERS = Edit("hammer2_plain.failures:can_mount", " // 2 + 1", "")
 NAIVE_MAJORITY = Edit(
-    "hammer2_plain.failures:mount",
-    "return recover(disks, pfs, tids)",
-    "pfs.tid = max([1, *tids.values()]); return recover_soft(disks, pfs, tids) if can_mount(pfs, 0, len(tids)) else 3",
+    "hammer2_plain.failures:mount", *(WRONG_COPIES["mount-is-naive"][text].strip() for text in ("old", "new"))
 )
 """A mount takes the newest of any majority, and writes nothing."""
-NO_RESTAMP = Edit("hammer2_plain.failures:recover", "disks.restamp(slot, first)", "0")
-NO_PROMISE = Edit(NO_RESTAMP.place, "disks.promise(slot, first)", "0")
+NO_RESTAMP = Edit("hammer2_plain.failures:unmark_newest", "disks.restamp(slot, first)", "0")
+NO_PROMISE = Edit("hammer2_plain.failures:recover", "disks.promise(slot, first)", "0")
 ONE_CLIENT = ("--accept=one-client", "--accept=no-concurrency", "--accept=no-partition")
 
 

@@ -1,11 +1,11 @@
 """The stories of heal, hung nodes, blank disks and full disks. Each step of a ``Run`` checks the theorem too."""
 
-import sys
+from importlib import import_module
 
 import pytest
 
 from hammer2_plain import failures, healing, locking, lookups, topology, writes
-from hammer2_plain.structures import EPOCH, ERROR_NO_ROOM, ERROR_WRITES_LOST, Blockref
+from hammer2_plain.structures import EPOCH, ERROR_NO_ROOM, ERROR_WRITES_LOST, Blockref, Pfs
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.run import Case, Proof
 from hammer2_proofs.plain.sequences.faults import Fault
@@ -65,11 +65,24 @@ def test_nodes_that_return_just_after_their_failed_copies_cost_no_write():
     assert unmarked_contents(run.nodes) == {0: NEW}
 
 
+def test_heal_may_leave_only_a_slave_unmarked():
+    run = Run("MSS")
+    write(run)
+    run.take("disconnect", 0)
+    run.take("heal", faults=((0, Fault.FLUSH, 2),))
+    assert unmarked_contents(run.nodes) == {1: OLD}
+
+
+def test_at_the_end_of_an_epoch_a_flush_without_a_master_is_only_refused():
+    nodes = nodes_with("M")
+    nodes.pfs.tid, nodes.down = EPOCH - 1, {0}
+    assert [healing.heal(nodes, nodes.pfs), failures.flush(nodes, nodes.pfs)] == [Error.INCOMPLETE] * 2
+
+
 def test_heal_touches_no_disk_while_all_is_well():
     run = Run()
     write(run)
-    run.take("heal")
-    assert (run.nodes.chances, run.nodes.pfs.tid) == ([], 1)
+    assert healing.heal(None, run.nodes.pfs) == 0
 
 
 def test_heal_mounts_the_masters_of_a_new_client():
@@ -104,7 +117,7 @@ def test_soft_masters_pass_the_end_of_an_epoch_without_the_masters(roles):
     assert writes.modify(nodes, root, flags=0) == 0
     lookups.lookup_done(nodes, root)
     assert failures.flush(nodes, nodes.pfs, is_soft=True) == 0
-    assert ([disk.tid for disk in nodes.disks[-2:]], nodes.pfs.tid) == ([EPOCH] * 2, EPOCH - 1)
+    assert ([disk.tid for disk in nodes.disks[-2:]], nodes.pfs.tid) == ([EPOCH + 1] * 2, EPOCH - 1)
 
 
 # Reports
@@ -158,7 +171,7 @@ def test_the_proof_fails_without_the_fence(monkeypatch):
     induction_for = Proof._induction_for  # noqa: SLF001 - no option removes a duty
 
     def unfenced(proof, case):  # the proof imports the chain layer anew
-        sys.modules["hammer2_proofs.plain.sequences.nodes"].Nodes.is_fenced = without_a_fence
+        import_module("hammer2_proofs.plain.sequences.nodes").Nodes.is_fenced = without_a_fence
         return induction_for(proof, case)
 
     monkeypatch.setattr(Proof, "_induction_for", unfenced)
@@ -207,6 +220,18 @@ def test_after_too_many_losses_a_mount_refuses_and_writes_nothing(roles, stored_
     assert nodes.written == set()
 
 
+def replace_a_disk_between_its_promise_and_its_restamp():
+    run = Run()
+    run.take("restart", faults=((0, Fault.BLANK, 3),))
+
+
+def test_only_the_duty_of_a_replaced_disk_keeps_it_from_a_restamp(monkeypatch):
+    replace_a_disk_between_its_promise_and_its_restamp()
+    monkeypatch.setattr(Run.nodes_class, "is_replaced", lambda *_: False)
+    with pytest.raises(AssertionError, match="must not undo"):
+        replace_a_disk_between_its_promise_and_its_restamp()
+
+
 def test_a_running_client_refills_two_blank_disks_of_three():
     run = Run()
     write(run)
@@ -217,7 +242,7 @@ def test_a_running_client_refills_two_blank_disks_of_three():
 
 def test_a_running_client_never_heals_into_an_empty_filesystem():
     run = Run("M")
-    for step in (["replace_disk", 0], ["heal"]):
+    for step in (["restart"], ["replace_disk", 0], ["heal"], ["mount"]):
         run.take(*step)
     assert run.nodes.pfs.behind == {0}
 
@@ -235,6 +260,28 @@ def test_a_first_mount_waits_for_every_node():
     nodes = blank_nodes("MMM")
     nodes.down = {2}
     assert failures.mount(nodes, nodes.pfs) == Error.INCOMPLETE
+
+
+@pytest.mark.parametrize("fault", [Fault.REMOUNT, Fault.PROMISE, Fault.RESTAMP])
+def test_heal_completes_a_first_mount_that_has_failed(fault):
+    nodes = blank_nodes("MMM")
+    nodes.expect(first(fault, 0, 1, 2))
+    assert [failures.mount(nodes, nodes.pfs), failures.flush(nodes, nodes.pfs)] == [Error.INCOMPLETE] * 2
+    assert healing.heal(nodes, nodes.pfs) == 0
+
+
+def test_a_blank_soft_master_is_mounted_only_beside_masters_that_were_blank_too():
+    nodes = blank_nodes("MMMm")
+    assert [failures.mount(nodes, nodes.pfs, is_soft) for is_soft in (False, True)] == [0, 0]
+    nodes.replace_disk(3)
+    restarted = Pfs(nodes.pfs.types, nodes.pfs.nmasters)
+    assert [failures.mount(nodes, restarted, is_soft) for is_soft in (False, True)] == [0, Error.INCOMPLETE]
+
+
+def test_a_soft_master_whose_disk_is_replaced_after_its_remount_stays_marked():
+    nodes = nodes_with("mm")
+    nodes.retire = lambda slot: slot == 1 and nodes.replace_disk(0)
+    assert (failures.mount(nodes, nodes.pfs, is_soft=True), nodes.pfs.behind) == (0, {0})
 
 
 # Full disks

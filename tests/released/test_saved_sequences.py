@@ -23,6 +23,8 @@ pytestmark = pytest.mark.slow
 RELEASE = Path(__file__).with_name("086ab12")
 PROGRAMS = json.loads((RELEASE / "programs.json").read_text())
 FUZZED = json.loads((RELEASE / "fuzzing.json").read_text())
+MOVED = {"hammer2_plain.failures:recover": "hammer2_plain.failures:unmark_newest"}
+"""Where the line of a bug is now."""
 
 
 def is_crash(rule):
@@ -42,7 +44,8 @@ def test_a_program_of_the_search_fails_exactly_with_its_edit(name, tmp_path):
 @pytest.mark.parametrize("saved", FUZZED, ids=lambda saved: saved["bug"][0])
 def test_a_failure_of_fuzzing_fails_exactly_with_its_bug(saved):
     assert replay_example(saved["machine"], saved["token"]).result == FIXED
-    with injected(Edit(*saved["bug"])):
+    place, old, new = saved["bug"]
+    with injected(Edit(MOVED.get(place, place), old, new)):
         result, failed, _ = replay_example(saved["machine"], saved["token"])
     assert result == FAILS
     assert not is_crash(failed.rule)

@@ -103,9 +103,10 @@ impl Port for Example {
         if tids.len() < masters.len() {
             return Error::INCOMPLETE; // the missing one may have the only copy of a flush
         }
-        let (_, slots) = newest(&tids);
-        slots.iter().for_each(|slot| unmark(pfs, slot));
-        0
+        if tids.is_empty() {
+            return 0;
+        }
+        unmark_newest(disks, pfs, &tids, newest(&tids).0 + 1)
     }
 }
 
@@ -188,7 +189,12 @@ fn recover(disks: &dyn Disks, pfs: &Pfs, mut voters: Vec<(usize, u64)>) -> i32 {
         return Error::INCOMPLETE;
     }
     pfs.tid.set(first);
-    let (_, slots) = newest(&voters);
+    unmark_newest(disks, pfs, &voters, first)
+}
+
+/// Restamp the voters with the highest root, and unmark them.
+fn unmark_newest(disks: &dyn Disks, pfs: &Pfs, voters: &[(usize, u64)], first: u64) -> i32 {
+    let (_, slots) = newest(voters);
     for slot in slots.iter() {
         // Without the restamp, a failed flush on an absent master could win later.
         if disks.restamp(slot, first) == 0 {

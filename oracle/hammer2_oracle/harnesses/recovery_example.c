@@ -134,6 +134,15 @@ int hammer2_recovery_resync(hammer2_pfs_t *pfs, int slot) {
     return HAMMER2_ERROR_INCOMPLETE;
 }
 
+/* Restamp the newest voters, and unmark them. Otherwise a failed flush on an absent master could win later. */
+static int unmark_newest(hammer2_pfs_t *pfs, slots_t voters, const hammer2_tid_t *tids, hammer2_tid_t first) {
+    FOR_EACH_SLOT(slot, newest(voters, tids)) {
+        if (!hammer2_disk_restamp(pfs, slot, first))
+            pfs->behind &= ~ONLY(slot);
+    }
+    return voters & ~pfs->behind ? 0 : HAMMER2_ERROR_INCOMPLETE;
+}
+
 /* Win a new epoch from a majority of the masters, whose roots have these tids, and unmark the newest of them. */
 static int recover(hammer2_pfs_t *pfs, slots_t mounted, const hammer2_tid_t *tids) {
     hammer2_tid_t highest = pfs->tid;
@@ -151,11 +160,7 @@ static int recover(hammer2_pfs_t *pfs, slots_t mounted, const hammer2_tid_t *tid
     if (count(voters) < majority(pfs))
         return HAMMER2_ERROR_INCOMPLETE;
     pfs->tid = first;
-    FOR_EACH_SLOT(slot, newest(voters, tids)) {
-        if (!hammer2_disk_restamp(pfs, slot, first)) /* otherwise a failed flush on an absent master could win later */
-            pfs->behind &= ~ONLY(slot);
-    }
-    return voters & ~pfs->behind ? 0 : HAMMER2_ERROR_INCOMPLETE;
+    return unmark_newest(pfs, voters, tids, first);
 }
 
 /* Start from the disks, and mark all nodes but the newest masters. */
@@ -163,11 +168,13 @@ int hammer2_recovery_mount(hammer2_pfs_t *pfs, int is_soft) {
     hammer2_tid_t tids[HAMMER2_MAXCLUSTER] = {0};
     slots_t masters = masters_of(pfs, is_soft);
     slots_t mounted = 0;
+    hammer2_tid_t highest = 0;
 
     pfs->behind |= nodes_of(pfs, is_soft);
     FOR_EACH_SLOT(slot, masters) {
         if (!remount(pfs, slot)) {
             tids[slot] = hammer2_disk_root_tid(pfs, slot);
+            highest = higher(highest, tids[slot]);
             mounted |= ONLY(slot);
         }
     }
@@ -175,8 +182,7 @@ int hammer2_recovery_mount(hammer2_pfs_t *pfs, int is_soft) {
         return recover(pfs, mounted, tids);
     if (mounted != masters)
         return HAMMER2_ERROR_INCOMPLETE; /* the missing one may have the only copy of a flush */
-    pfs->behind &= ~newest(mounted, tids);
-    return 0;
+    return masters ? unmark_newest(pfs, mounted, tids, highest + 1) : 0;
 }
 
 #define H2O_OPERATIONS 0 /* name your operations here, as in (H2O_LOCK | H2O_UNLOCK) */

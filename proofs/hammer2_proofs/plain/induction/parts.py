@@ -5,12 +5,12 @@ the theorem and the invariant, and so does ``heal``. The proof of each such step
 In the proof of ``heal``, a part then has any effect that its lemma allows.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from hammer2_plain import failures
+from hammer2_plain import failures, healing
 from hammer2_proofs.engines.interpreter.circuit import Condition
 from hammer2_proofs.engines.interpreter.runs import Refusal
 from hammer2_proofs.engines.interpreter.unknowns import Unknowns
@@ -46,33 +46,38 @@ class InParts(Fenced):
     @contextmanager
     def proving_the_lemma(self, step: str, client: Value) -> Iterator[None]:
         """Meanwhile, follow the call of a step's part by its lemma."""
-        with self._replacing([PARTS[step]] if step in PARTS else [], partial(self._prove, client)):
+        part = {PARTS[step].function: partial(self._prove, client, PARTS[step])} if step in PARTS else {}
+        with self._with_stubs({**self.stubs, **part}):
             yield
 
     @contextmanager
     def using_the_lemmas(self, client: Value, unknowns: Unknowns, known: list[Condition]) -> Iterator[None]:
-        """Meanwhile, refuse every change, and replace each call of a part by its lemma, which joins ``known``."""
-        with self._replacing([*PARTS.values()], partial(self._use, client, unknowns, known)), self.watching(BY_ITSELF):
+        """Meanwhile, refuse every change by ``heal``, and replace each part by its lemma, which joins ``known``."""
+        parts = {part.function: partial(self._use, client, unknowns, known, part) for part in PARTS.values()}
+        with self._with_stubs({**self.stubs, **parts, healing.heal: self._watch_heal}):
             yield
 
     @contextmanager
-    def _replacing(self, parts: list[Part], stand_in: Callable[..., Value]) -> Iterator[None]:
-        stubs = self.stubs
-        self.stubs = {**stubs, **{part.function: partial(stand_in, part) for part in parts}}
+    def _with_stubs(self, stubs: Mapping[Any, Callable[..., Value]]) -> Iterator[None]:
+        earlier, self.stubs = self.stubs, stubs
         try:
             yield
         finally:
-            self.stubs = stubs
+            self.stubs = earlier
+
+    def _call_the_real(self, function: Callable[..., object], *arguments: Value) -> Value:
+        with self._with_stubs({each: stub for each, stub in self.stubs.items() if each is not function}):
+            return self.call(function, *arguments)
+
+    def _watch_heal(self, _interpreter: Fenced, *arguments: Value) -> Value:
+        with self.watching(BY_ITSELF):
+            return self._call_the_real(healing.heal, *arguments)
 
     def _prove(self, client: Any, part: Part, _interpreter: Fenced, *arguments: Value) -> Value:
-        before, stubs, pfs = self.call(progress.outline_of, client), self.stubs, client.nodes.pfs
+        before, pfs = self.call(progress.outline_of, client), client.nodes.pfs
         sets, given = (pfs.behind, pfs.unflushed, pfs.dropped), [id(leaf) for _, leaf in options(arguments[-1])]
-        self.stubs = {function: stub for function, stub in stubs.items() if function is not part.function}
-        try:
-            with self.watching(IN_PLACE, lambda value, _: id(value) not in given):
-                result = self.call(part.function, *arguments)
-        finally:
-            self.stubs = stubs
+        with self.watching(IN_PLACE, lambda value, _: id(value) not in given):
+            result = self._call_the_real(part.function, *arguments)
         if [*map(id, sets)] != [*map(id, (pfs.behind, pfs.unflushed, pfs.dropped))]:
             self.refuse(IN_PLACE)
         self.call(part.lemma, client, before, self.call(progress.outline_of, client), arguments[-1], result)
@@ -100,4 +105,5 @@ class InParts(Fenced):
 def _any_outline(unknowns: Any, slots: range) -> Outline:
     marks, unflushed, dropped, broken, remounted = (unknowns.subset(slots) for _ in range(5))
     roots, volumes, disks = (tuple(unknowns.number() for _ in slots) for _ in range(3))
-    return Outline(marks, unflushed, dropped, unknowns.number(), roots, volumes, disks, broken, remounted)
+    tid, is_new = unknowns.number(), unknowns.one_of(False, True)
+    return Outline(marks, unflushed, dropped, tid, is_new, roots, volumes, disks, broken, remounted)

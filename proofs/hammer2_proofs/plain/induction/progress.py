@@ -17,6 +17,7 @@ class Outline(NamedTuple):
     unflushed: set[int]
     dropped: set[int]
     tid: int
+    is_new: bool
     roots: tuple[int, ...]
     volumes: tuple[int, ...]
     disks: tuple[int, ...]
@@ -26,21 +27,21 @@ class Outline(NamedTuple):
 
 
 def outline_of(client: Client) -> Outline:
-    """Return a copy of the present one."""
+    """Return a copy of the present one. No part changes the other group."""
     nodes, pfs = client.nodes, client.nodes.pfs
-    notes = set(pfs.behind), set(pfs.unflushed), set(pfs.dropped)
+    notes = [noted & set(nodes.slots) for noted in (pfs.behind, pfs.unflushed, pfs.dropped)]
     roots, disks = tuple(nodes.root_tid(node) for node in nodes.slots), tuple(disk.tid for disk in nodes.disks)
     record = nodes.having(*FAULTS), set(nodes.remounted)
-    return Outline(*notes, pfs.tid, roots, tuple(nodes.volume_tids), disks, *record)
+    return Outline(notes[0], notes[1], notes[2], pfs.tid, pfs.is_new, roots, tuple(nodes.volume_tids), disks, *record)
 
 
 def adopt(client: Client, after: Outline) -> None:
     """Act as if a part had ended with this outline."""
     nodes, pfs = client.nodes, client.nodes.pfs
     for own, new in ((pfs.behind, after.marks), (pfs.unflushed, after.unflushed), (pfs.dropped, after.dropped)):
-        own.clear()
+        own.difference_update(nodes.slots)
         own.update(new)
-    pfs.tid = after.tid
+    pfs.tid, pfs.is_new = after.tid, after.is_new
     nodes.remounted.update(after.remounted)
     for node in nodes.slots:
         root, disk = nodes.directories[node][ROOT], nodes.disks[node]
@@ -76,7 +77,7 @@ def may_mount(client: Client, disks: Any, pfs: Any, is_soft: bool, absent: set[i
 def may_read_roots(client: Client, disks: Any, slots: set[int]) -> None:
     """Check the arguments of ``read_roots``."""
     assert disks is client.nodes, "heal must pass on its disks"
-    assert slots <= client.nodes.pfs.behind, "heal must not remount an unmarked node"
+    assert slots <= client.nodes.pfs.behind & set(client.nodes.slots), "heal must not remount an unmarked node"
 
 
 # What they achieve. Each lemma gets the part's last argument, and its result.
@@ -122,6 +123,9 @@ def has_mounted(client: Client, before: Outline, after: Outline, absent: set[int
     assert after.dropped <= before.dropped | before.unflushed, "a mount can drop only unflushed writes"
     assert not after.unflushed, "a mount must leave no write unflushed"
     assert client.is_soft or error or after.tid % EPOCH == 0, "a mount must begin an epoch"
+    is_first = not client.is_soft and before.tid == 0 and all(tid == BLANK for tid in before.disks)
+    if is_first and not absent and not after.broken and client.nmasters <= len(client.masters):
+        assert not error, "new disks must be mounted"
     working = asked - after.broken
     if client.can_mount({node for node in working if before.disks[node] != BLANK}):
         for node in sorted(working - unmarked):
@@ -138,6 +142,7 @@ def has_spared(client: Client, before: Outline, after: Outline, repaired: set[in
 
 
 def has_kept_the_disks(client: Client, before: Outline, after: Outline) -> None:
-    """Only a fault makes a disk blank."""
+    """Only a fault makes a disk blank, and soft masters use no tid of the PFS."""
+    assert not client.is_soft or after.tid == before.tid, "soft masters must leave the tid of the masters alone"
     for node in client.nodes.slots:
         assert after.disks[node] != BLANK or before.disks[node] == BLANK or node in after.broken, "a disk stays filled"

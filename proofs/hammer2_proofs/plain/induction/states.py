@@ -93,6 +93,7 @@ class Template(Unknowns):
         for name in ("masters", "sound", "unlisted", "unread", "unkept"):
             setattr(client, name, self.subset(slots))
         pfs.behind, pfs.unflushed, pfs.dropped, nodes.lost = (self.subset(slots) for _ in range(4))
+        pfs.is_new = self._any_bool()
         client.unflushed, client.dropped = self.one_of(*Certainty), self.one_of(*Certainty)
         pfs.tid, nodes.volume_tids = self._any_tid(), [self._any_tid() for _ in slots]
         client.flushes, client.durable_time, nodes.time = self.number(), self.number(), self.number()

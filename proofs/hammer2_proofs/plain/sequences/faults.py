@@ -23,7 +23,8 @@ class Fault(StrEnum):
     COPY_REPLY = "copy is unconfirmed"  # the record has COPY for it too
     HANG = "hangs"  # in a write to its disk, which may land at any later time; the record has that call's failure too
 
-    BLANK = "gets a blank disk"  # just before its remount
+    BLANK = "gets a blank disk"  # at the start of any call of ``Disks`` that waits for it
+    OTHER_GROUP = "is beside the other group"  # no error, and only for node 0: see other_group.py
     NO_ROOM = "is full"  # and says so before the write
 
     DISCONNECT_IN_DIRECTORY = "disconnects in a directory call"  # the record has DISCONNECT for it

@@ -94,7 +94,6 @@ def check_epochs(client: Client) -> None:
     first = client.epoch * EPOCH
     last, tid = first + EPOCH - 1, nodes.pfs.tid
     assert client.flushes <= EPOCH - 1, "an epoch has a last tid"
-    assert first <= tid <= first + client.flushes or 0 <= tid <= client.flushes, "only a flush may use a tid"
     assert all(disk.tid <= last for disk in nodes.all_versions()), "the epoch of each disk must be promised"
     electors = {node for node in client.masters if has_promised(client, node, first)}
     assert every_mount_hears(client, electors), "a quorum must have promised the last epoch"

@@ -1,7 +1,7 @@
 """The step ``heal`` of the theorem. A node is *broken* if it has any fault in the call, and otherwise it *works*."""
 
 from hammer2_plain import healing
-from hammer2_proofs.plain.sequences import recovery
+from hammer2_proofs.plain.sequences import other_group, recovery
 from hammer2_proofs.plain.sequences.faults import FAULTS
 from hammer2_proofs.plain.sequences.media import BLANK, EPOCH
 from hammer2_proofs.plain.sequences.theorem import Certainty, Client
@@ -18,13 +18,18 @@ def require_progress(client: Client) -> bool:
     nodes, pfs = client.nodes, client.nodes.pfs
     blank = {node for node in nodes.slots if nodes.disks[node].tid == BLANK}
     used, dropped = 0 if client.is_soft else pfs.tid % EPOCH, set(pfs.dropped)
+    is_first = (
+        not client.is_soft and pfs.tid == 0 and blank == set(nodes.slots) and client.nmasters <= len(client.masters)
+    )
 
+    shown = other_group.show(client)
     error = healing.heal(nodes, pfs, client.is_soft)
+    other_group.hide(client, shown)
 
     broken = nodes.having(*FAULTS)
     working = client.masters - broken
     has_a_source = used < EPOCH // 2 and bool(client.writers() - broken) and client.is_quorum(working)
-    if has_a_source or client.can_mount(working - blank):
+    if has_a_source or client.can_mount(working - blank) or (is_first and not broken):
         assert client.is_quorum(client.masters - pfs.behind), "heal must restore a quorum"
         assert broken or not pfs.behind, "once faults stop, heal must unmark every node"
     if has_a_source:
@@ -44,7 +49,7 @@ def follow(client: Client, has_kept_the_writes: bool) -> None:
     """
     nodes, before = client.nodes, client.expected
     has_flushed, has_remounted = bool(nodes.flushed), bool(nodes.remounted)
-    if recovery.is_new(client):
+    if recovery.is_blank(client):
         recovery.begin_anew(client)
     client.note_faults()
     client.end_step()  # each flush has stored what stood before a mount

@@ -45,8 +45,11 @@ def require_step(name: str, arguments: Sequence[int], slots: range, places: Sequ
         raise ValueError(f"{name} takes the arguments {expected}, and not {tuple(arguments)}")
     allowed: dict[str, Sequence[int]] = {"node": slots, "number": DIRECTORIES, "front": range(256), "back": range(256)}
     allowed["absent"] = allowed["asked"] = range(1 << len(slots))
+    allowed["after_a_restart"] = allowed["is_stored"] = (False, True)
     allowed["key"] = sorted({place.key for place in places})
     for parameter, argument in zip(forms[0], arguments, strict=True):
+        if not isinstance(argument, int):
+            raise ValueError(f"the {parameter} of {name} is {argument!r}; expected a whole number")  # noqa: TRY004 - as for all mistakes
         if argument not in allowed.get(parameter, [argument]):
             raise ValueError(f"the {parameter} of {name} is {argument!r}; expected one in {allowed[parameter]}")
 

@@ -44,6 +44,8 @@ class Nodes(Chains):
         """The number of the present step."""
         self.unretired: set[int] = set()
         """The remounted nodes whose old chains the port has not retired."""
+        self.promised = 0
+        """The tid of the last promise of this step."""
         self.flushed: set[int] = set()
         """The nodes that have confirmed a flush in this step."""
         self.found_blank: set[int] = set()
@@ -53,7 +55,7 @@ class Nodes(Chains):
         """Clear the record of the last step."""
         self.time += 1
         self.remounted, self.unretired, self.vacated = set(), set(), set()
-        self.flushed, self.found_blank = set(), set()
+        self.promised, self.flushed, self.found_blank = 0, set(), set()
         for slot in self.slots:
             older = None
             for file in self.referenced_files(slot):  # the theorem allows at most one
@@ -115,9 +117,10 @@ class Nodes(Chains):
         """Copy a whole disk."""
         assert source != slot, "a copy needs two nodes"
         self.wait(Fault.DISCONNECT)
-        for node in (source, slot):
-            if self._refuses(node, Fault.COPY):
-                return self.errors[node]
+        if self._refuses(source, Fault.COPY):
+            return self.errors[source]
+        if self._refuses(slot, Fault.COPY, needs_its_memory=False):
+            return self.errors[slot]
         disk = self.disks[source]
         if self._hangs(slot, Fault.COPY, LateWrite(disk, disk.tid)):
             return self.errors[slot]
@@ -131,10 +134,8 @@ class Nodes(Chains):
     def remount(self, slot: int) -> int:
         """Build a node's memory from its disk."""
         self.wait(Fault.DISCONNECT)
-        if self._refuses(slot, Fault.REMOUNT):
+        if self._refuses(slot, Fault.REMOUNT, needs_its_memory=False):
             return self.errors[slot]
-        if self.fails(slot, Fault.BLANK):
-            self.replace_disk(slot)
         if self.disks[slot].tid == BLANK:
             self.found_blank.add(slot)
         for file in self.referenced_files(slot):  # see ``retire``
@@ -166,16 +167,17 @@ class Nodes(Chains):
         self.wait(Fault.DISCONNECT)
         if self._refuses(slot, Fault.PROMISE) or self._hangs(slot, Fault.PROMISE, LateWrite(self.disks[slot], tid)):
             return self.errors[slot]
-        self.volume_tids[slot] = tid
+        self.volume_tids[slot] = self.promised = tid
         return self.errors[slot] if self.fails(slot, Fault.PROMISE_REPLY) else 0
 
     def restamp(self, slot: int, tid: int) -> int:
         """Give the root a new tid. Everything below it keeps its own."""
-        disk = self.disks[slot]
-        assert tid > disk.tid, "a restamp needs a new tid"
+        assert tid > self.disks[slot].tid, "a restamp needs a new tid"
         self.wait(Fault.DISCONNECT)
-        stamped = disk._replace(tids=(tid, *disk.tids[1:]))
-        if self._refuses(slot, Fault.RESTAMP) or self._hangs(slot, Fault.RESTAMP, LateWrite(stamped, tid)):
+        if self._refuses(slot, Fault.RESTAMP):
+            return self.errors[slot]
+        stamped = self.disks[slot]._replace(tids=(tid, *self.disks[slot].tids[1:]))
+        if self._hangs(slot, Fault.RESTAMP, LateWrite(stamped, tid)):
             return self.errors[slot]
         self.store(slot, stamped)
         root = self.directories[slot][ROOT]
@@ -193,8 +195,14 @@ class Nodes(Chains):
         """The duty of a chain layer: every call on a node fails while an earlier write may still land."""
         return self.late_writes[slot] is not None
 
-    def _refuses(self, slot: int, fault: Fault) -> bool:
-        if self.fails(slot, fault) or self.is_fenced(slot):
+    def is_replaced(self, slot: int) -> bool:
+        """Another duty: a node whose memory is of an earlier disk can only be remounted, or copied to."""
+        return self.disks[slot].tid == BLANK and self.root_tid(slot) != BLANK
+
+    def _refuses(self, slot: int, fault: Fault, needs_its_memory: bool = True) -> bool:
+        if self.fails(slot, Fault.BLANK):
+            self.replace_disk(slot)
+        if self.fails(slot, fault) or self.is_fenced(slot) or (needs_its_memory and self.is_replaced(slot)):
             self.faults[slot].add(fault)
             return True
         return False

@@ -133,8 +133,8 @@ class Run:
     def take(self, name: str, *arguments: int, faults: Plan = ()) -> None:
         """Take a step of the theorem with these faults, check the theorem, and read the file if it is locked.
 
-        The steps and their arguments are the functions of directory.py and recovery.py. One that is not possible now
-        does nothing; ``allows`` tells. A write takes the two bytes of a content, or else the next content.
+        The steps and their arguments are the functions of directory.py and recovery.py, and ``heal``. One that is not
+        possible now does nothing; ``allows`` tells. A write takes the two bytes of a content, or else the next content.
         ``look_up`` without a range of keys locks the root, looks up key 0, and unlocks the root.
         ``restart`` is the mount after a restart. After ``stop``, a node is down until ``revive``.
 

@@ -1,6 +1,7 @@
 """The flush, the resync and the mount of the theorem, and what happens to a client between its calls."""
 
 from hammer2_plain import failures
+from hammer2_proofs.plain.sequences import other_group
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.media import BLANK, EPOCH
 from hammer2_proofs.plain.sequences.theorem import Certainty, Client
@@ -11,7 +12,9 @@ WRITES_LOST = 5
 
 def flush(client: Client) -> None:
     """Store the writes."""
+    shown = other_group.show(client)
     error = failures.flush(client.nodes, client.nodes.pfs, client.is_soft)
+    other_group.hide(client, shown)
     client.flushes += 1
     client.note_faults()
     if error == WRITES_LOST:
@@ -25,7 +28,9 @@ def flush(client: Client) -> None:
 
 def store(client: Client) -> None:
     """Do the same for the sync thread, which must leave a report of dropped writes to the next flush."""
+    shown = other_group.show(client)
     error = failures.store(client.nodes, client.nodes.pfs, client.is_soft)
+    other_group.hide(client, shown)
     client.flushes += 1
     client.note_faults()
     assert (error == 0) == client.is_quorum(client.writers()), "a flush must succeed exactly if a quorum is sound"
@@ -41,7 +46,9 @@ def read_roots(client: Client, asked: int) -> None:
 def resync(client: Client, node: int) -> None:
     """Repair any node, marked or not."""
     nodes = client.nodes
+    shown = other_group.show(client)
     error = failures.resync(nodes, nodes.pfs, node)
+    other_group.hide(client, shown)
     client.flushes += 1
     client.note_faults()
     failed = nodes.having(Fault.COPY, Fault.REMOUNT, Fault.BLANK)
@@ -65,16 +72,21 @@ def mount(client: Client, after_a_restart: bool, absent: int) -> None:
     nodes, pfs = client.nodes, client.nodes.pfs
     client.dropped, client.unflushed = max(client.dropped, client.unflushed), Certainty.NO
     if after_a_restart:  # the callers that have written are gone too
-        pfs.tid, client.dropped = 0, Certainty.NO
+        pfs.tid, pfs.is_new, client.dropped = 0, False, Certainty.NO
         for noted in (pfs.behind, pfs.unflushed, pfs.dropped):
             noted.clear()
-    tids = [disk.tid for disk in nodes.disks]
+    tids, was_new = [disk.tid for disk in nodes.disks], pfs.is_new
+    shown = other_group.show(client)
+    may_begin = (shown is None or was_new) if client.is_soft else pfs.tid < EPOCH
     error = failures.mount(nodes, pfs, client.is_soft, nodes_in(client, absent))
+    other_group.hide(client, shown)
     client.note_faults()
 
     voters = client.masters - nodes_in(client, absent)
     voters -= nodes.having(Fault.REMOUNT, Fault.PROMISE, Fault.PROMISE_REPLY)
-    if is_new(client):
+    begins = may_begin and is_blank(client)
+    assert pfs.is_new == (was_new or (begins and not client.is_soft)), "only blank masters make a new PFS"
+    if begins:
         begin_anew(client)
         tids = [BLANK for _ in tids]
     else:
@@ -82,7 +94,7 @@ def mount(client: Client, after_a_restart: bool, absent: int) -> None:
     are_enough = client.can_mount(voters)
     newest = set()
     if are_enough:
-        client.epoch = pfs.tid // EPOCH
+        client.epoch = nodes.promised // EPOCH
         newest = {node for node in voters if all(tids[node] >= tids[other] for other in voters)}
     client.sound = newest - nodes.having(Fault.RESTAMP, Fault.RESTAMP_REPLY)
     # A node that disconnects during a mount has no write to lose, so the port may leave it marked or not.
@@ -100,7 +112,7 @@ def nodes_in(client: Client, bits: int) -> set[int]:
     return {node for node in client.nodes.slots if bits & 1 << node}
 
 
-def is_new(client: Client) -> bool:
+def is_blank(client: Client) -> bool:
     """Return whether this step has found only blank disks, and no master without a slot may have another."""
     has_all_masters = client.is_soft or client.nmasters <= len(client.masters)
     return has_all_masters and all(node in client.nodes.found_blank for node in client.nodes.slots)
@@ -112,8 +124,8 @@ def begin_anew(client: Client) -> None:
 
 
 def take_over(client: Client) -> None:
-    """After a mount, the disks of the sound masters decide what stands."""
-    for node in sorted(client.writers()):
+    """After a mount, the disks of the sound nodes decide what stands."""
+    for node in sorted(client.sound):
         assert client.may_return(client.nodes.disks[node]), "a mount must not undo what a quorum has stored"
         client.expected = client.nodes.disks[node].contents()
 
@@ -131,7 +143,7 @@ def note_durable(client: Client, quorum: set[int]) -> None:
     """From now on, no mount may show anything older than what stands."""
     client.durable, client.durable_time = client.expected.copy(), client.nodes.time
     for node in sorted(quorum - client.nodes.found_blank):
-        client.durable_tid = client.nodes.disks[node].tid
+        client.durable_tid = client.nodes.root_tid(node)
 
 
 def disconnect(client: Client, node: int) -> None:

@@ -31,6 +31,7 @@ def _outages(nodes: range) -> Iterator[tuple[Step, ...]]:
 
 def _lasting_faults(nodes: range) -> Iterator[Plan]:
     yield ()
+    yield ((0, Fault.OTHER_GROUP.value, 1),)
     chances = range(1, len(nodes) ** 2)  # no call of a node comes more often
     for size in range(1, (len(nodes) + 1) // 2):
         for broken, fault in product(combinations(nodes, size), LASTING):
