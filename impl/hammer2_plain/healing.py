@@ -34,7 +34,7 @@ def heal(disks: Disks, pfs: Pfs, is_soft: bool = False) -> int:
 
 
 def renew_epoch(disks: Disks, pfs: Pfs) -> None:
-    """Mount in the second half of an epoch as soon as that loses nothing, and in any case before its tids run out."""
+    """Mount if there is no epoch yet, or no tid is left. In its second half, do so as soon as that loses nothing."""
     if pfs.tid == 0 or pfs.tid % EPOCH >= EPOCH - 1:
         mount(disks, pfs)
     elif pfs.tid % EPOCH >= EPOCH // 2:

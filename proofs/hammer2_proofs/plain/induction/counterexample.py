@@ -64,7 +64,7 @@ class Counterexample:
                 lines = [f"{self.ending.cause}, but only for contents or tids that no disk can hold"]
             else:
                 lines = self._executed(model, conditions)
-            checks.sweep_healing(checks.HEALING)
+            checks.sweep_healing((*checks.HEALING, "M" * 5))
             checks.run_search(("MM", "SM", "sm", "mm"), "INODE")
             checks.run_machine(DEFAULT_SEED, checks.RUNS)
             for scope in checks.DIRECTORY_SCOPES:

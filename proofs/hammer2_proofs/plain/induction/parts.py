@@ -3,6 +3,9 @@
 It may change nothing by itself, and may call its *parts* only as the steps of recovery.py call them. Those steps keep
 the theorem and the invariant, and so does ``heal``. The proof of each such step also proves its lemma of progress.py.
 In the proof of ``heal``, a part then has any effect that its lemma allows.
+
+A step that flushes needs a tid by the client's count of flushes, and a part only by the tid of the PFS. That is the
+same, because a state keeps its invariant if the count is lowered to what that tid has used.
 """
 
 from collections.abc import Callable, Iterator, Mapping

@@ -108,7 +108,7 @@ class Induction:
 
         # Do as ``Run._step`` does, and check the invariant again. The lemmas are about the sets that these runs count.
         self._interpreter.visited.clear()
-        if name == "heal":
+        if name == "heal":  # its parts keep the invariant, as parts.py explains
             with self._interpreter.using_the_lemmas(after, template, known):
                 endings += self._call(liveness.require_progress, after)[0]
         else:

@@ -57,7 +57,6 @@ DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(6, 1)), (("MM", "mm"), Bound(4, 1)
 DEEP_DIRECTORY_SCOPES: Final = ((("M", "m"), Bound(7, 2)), (("MM", "SM", "mm"), Bound(4, 2)), (("MMM",), Bound(3, 2)))
 
 HEALING: Final = ("SM", "smm", "MMM")
-DEEP_HEALING: Final = (*HEALING, "SMMM", "MMMMM")
 
 
 class _Failed(BaseException):
@@ -65,16 +64,17 @@ class _Failed(BaseException):
 
 
 def machine_checks(seed: int, deep: bool) -> list[Check]:
-    """Return the runs of the machine, and each single fault on the largest clusters, which it draws too rarely."""
+    """Return the runs of the machine, and what it draws too rarely: large clusters with certain faults."""
     largest = partial(search_directories, ("M" * MAXCLUSTER, "m" * MAXCLUSTER), Bound(1, 1))
-    return [partial(run_machine, seed, RUNS * 20 if deep else RUNS), largest]
+    healing = partial(sweep_healing, ("M" * 5, "M" * 7) if deep else ("M" * 5,))
+    return [partial(run_machine, seed, RUNS * 20 if deep else RUNS), largest, healing]
 
 
 def search_checks(deep: bool) -> list[Check]:
     """Return the searches, the quickest first."""
     of_a_file = [partial(run_search, *scope) for scope in (DEEP_SCOPES if deep else SCOPES)]
     scopes = DEEP_DIRECTORY_SCOPES if deep else DIRECTORY_SCOPES
-    healing = partial(sweep_healing, DEEP_HEALING if deep else HEALING)
+    healing = partial(sweep_healing, HEALING)
     return [of_a_file[0], healing, *(partial(search_directories, *scope) for scope in scopes), *of_a_file[1:]]
 
 

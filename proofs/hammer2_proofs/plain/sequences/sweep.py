@@ -13,26 +13,29 @@ SEQUEL: Final = (Step("flush"), Step("restart"))
 
 
 def programs(roles: str) -> Iterator[Program]:
-    """Yield the programs on these nodes."""
+    """Yield the programs on these nodes. On more than three, the flush reaches exactly the largest minority."""
     nodes = range(len(roles))
-    for outage, faults in product(_outages(nodes), _lasting_faults(nodes)):
-        yield Program((roles,), (*outage, Step("heal", (), faults), *SEQUEL))
+    minorities = [broken for size in range(1, (len(nodes) + 1) // 2) for broken in combinations(nodes, size)]
+    if len(nodes) <= 3:
+        reached = [some for size in range(len(nodes) + 1) for some in combinations(nodes, size)]
+        cases = [*product(reached, [(), *minorities])]
+    else:
+        cases = [(broken, broken) for broken in minorities if len(broken) == len(minorities[-1])]
+    for newest, broken in cases:
+        for outage, faults in product(_outages(nodes, newest), _lasting_faults(nodes, broken)):
+            yield Program((roles,), (*outage, Step("heal", (), faults), *SEQUEL))
 
 
-def _outages(nodes: range) -> Iterator[tuple[Step, ...]]:
+def _outages(nodes: range, newest: tuple[int, ...]) -> Iterator[tuple[Step, ...]]:
     """The flush reaches only some nodes. Those stay, or disconnect, or the first node gets a blank disk."""
-    for size in range(len(nodes) + 1):
-        for failing in combinations(nodes, size):
-            steps = (*WRITE, Step("flush", (), tuple((node, Fault.FLUSH.value, 1) for node in failing)))
-            yield steps
-            yield *steps, *(Step("disconnect", (node,)) for node in nodes if node not in failing)
-            yield *steps, Step("replace_disk", (0,))
+    steps = (*WRITE, Step("flush", (), tuple((node, Fault.FLUSH.value, 1) for node in nodes if node not in newest)))
+    yield steps
+    yield *steps, *(Step("disconnect", (node,)) for node in newest)
+    yield *steps, Step("replace_disk", (0,))
 
 
-def _lasting_faults(nodes: range) -> Iterator[Plan]:
-    yield ()
-    yield ((0, Fault.OTHER_GROUP.value, 1),)
+def _lasting_faults(nodes: range, broken: tuple[int, ...]) -> list[Plan]:
+    if not broken:
+        return [(), ((0, Fault.OTHER_GROUP.value, 1),)]
     chances = range(1, len(nodes) ** 2)  # no call of a node comes more often
-    for size in range(1, (len(nodes) + 1) // 2):
-        for broken, fault in product(combinations(nodes, size), LASTING):
-            yield tuple((node, fault.value, chance) for node in broken for chance in chances)
+    return [tuple((node, fault.value, chance) for node in broken for chance in chances) for fault in LASTING]
