@@ -26,7 +26,7 @@ from tests.support.paths import ROOT
 
 EXAMPLE = ROOT / "examples" / "repaired"
 FEW_CASES = ("--slots=1", "--examples=5")
-ALL_MASTERS = Edit("hammer2_plain.failures:can_mount", " // 2 + 1", "")
+ALL_MASTERS = Edit("hammer2_plain.failures:can_mount", "count_masters(pfs, is_soft=False) // 2 + 1", "pfs.nmasters")
 NAIVE_MAJORITY = Edit(
     "hammer2_plain.failures:mount", *(WRONG_COPIES["mount-is-naive"][text].strip() for text in ("old", "new"))
 )

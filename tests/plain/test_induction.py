@@ -19,17 +19,19 @@ BEYOND_ANY_SEARCH = {
 }
 ON_ONE_FILE = ("flush", "resync", "mount", "heal", "disconnect", "lock_kept", "read", "write", "unlock")
 IN_CI = {
-    *("flush-reads-the-marks-once", "mount-needs-all-masters", "lock-votes-before-it-loads"),
-    *("flush-takes-an-error-for-flags", "move-puts-nothing-back", "a-marked-node-votes", "a-read-moves-the-focus"),
+    *("flush-reads-the-marks-once", "a-marked-node-votes", "a-read-moves-the-focus"),
     *("mount-corrects-the-count-of-masters", "mount-leaves-no-tid", "an-epoch-has-one-tid"),
     *("unlock-only-resets-the-count", "modify-only-sets-the-flag", "parent-keeps-a-reference"),
     *("a-blank-disk-votes", "heal-mounts-once", "flush-hides-dropped-writes"),
 }
 
 
-def answer_on(folder, edit):
+def answer_on(folder, edit, nodes=3):
     case = Case(
-        edit.get("nodes", 3), edit.get("family", "hard"), edit["step"], keys=1 if edit["step"] in ON_ONE_FILE else KEYS
+        edit.get("nodes", nodes),
+        edit.get("family", "hard"),
+        edit["step"],
+        keys=1 if edit["step"] in ON_ONE_FILE else KEYS,
     )
     proof = Proof(edited_copy(folder, edit))
     proof.run_induction([case], in_parallel=False)
@@ -63,7 +65,7 @@ def test_only_a_harmless_rewrite_is_proved(name, tmp_path):
         assert answer_on(tmp_path, edit).status is Status.PROVED
     else:
         with suppress(ClickException):
-            assert answer_on(tmp_path, edit).status is Status.REFUTED
+            assert answer_on(tmp_path, edit, nodes=2).status is Status.REFUTED
 
 
 @pytest.mark.long
@@ -99,6 +101,7 @@ def test_a_check_that_would_change_the_state_is_refused(tmp_path):
         answer_on(tmp_path, edit | {"step": "disconnect", "nodes": 1})
 
 
+@pytest.mark.long
 def test_no_pass_is_possible_before_the_proof_has_reached_each_operation():
     proof = Proof(PLAIN_PORT)
     *others, move = (case for case in cases_for([1]) if case.family == "hard")

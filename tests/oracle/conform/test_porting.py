@@ -140,7 +140,7 @@ def test_a_wrong_recovery_in_c_is_reported():
 
 @pytest.mark.slow
 def test_a_failed_assertion_in_the_recovery_in_c_is_an_error():
-    port = build_c("pfs->tid++;", "KKASSERT(is_soft);")
+    port = build_c("return ++pfs->tid;", "KKASSERT(is_soft);")
     [reply] = replies(port, {"run": 7, "recovery": {"op": "flush", "args": {"is_soft": False}, "pfs": THREE_MASTERS}})
     assert "kkassert" in reply["error"]
 

@@ -31,7 +31,6 @@ IN_CI = {
     "an inner call breaks a precondition",
     "a snapshot raises without a PFS",
     "the written chain is a member",
-    "the old inode is no copy",
     "parameter names are swapped",
     "the marks are a class variable",
     "the marks change an argument",

@@ -18,9 +18,9 @@ from hammer2_proofs.engines.interpreter.circuit import Condition
 from hammer2_proofs.engines.interpreter.runs import Refusal
 from hammer2_proofs.engines.interpreter.unknowns import Unknowns
 from hammer2_proofs.engines.interpreter.values import Value, options
-from hammer2_proofs.plain.induction import progress
 from hammer2_proofs.plain.induction.fence import Fenced
-from hammer2_proofs.plain.induction.progress import Outline
+from hammer2_proofs.plain.sequences import progress
+from hammer2_proofs.plain.sequences.progress import Outline
 
 BY_ITSELF: Final = "heal makes a change, but not by store, resync, mount or read_roots of failures.py"
 IN_PLACE: Final = "a part of heal changes an argument, or gives the PFS another set in place of changing its own"

@@ -21,6 +21,7 @@ from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
+from tests.support.marks import first_in_ci
 from tests.support.port_kit import InProcess
 
 pytestmark = pytest.mark.slow
@@ -48,7 +49,7 @@ def failures(judge, port, cases):
     return (judgement for judgement in judgements if judgement.standing is not CaseResult.AGREES)
 
 
-@pytest.mark.parametrize("name", HARMLESS)
+@pytest.mark.parametrize("name", first_in_ci(*HARMLESS))
 def test_a_harmless_rewrite_differs_and_keeps_the_contracts(name, port):
     cases = cases_of(REWRITES[name].check)
     with REWRITES[name].injected():

@@ -71,7 +71,7 @@ def unreached(monkeypatch, classes, cases, wanted=()):
     return missing
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_every_public_method_option_and_documented_error_is_reached(monkeypatch):
     assert OUTCOMES in PARTS
     errors = set(re.findall(r"\b[A-Z]\w+Error\b", (ROOT / "docs/reference/reference-cluster.md").read_text()))

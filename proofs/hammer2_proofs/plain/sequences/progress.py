@@ -1,4 +1,4 @@
-"""What each part of ``heal`` needs, and what it achieves. parts.py proves these lemmas, and ``heal`` from them.
+"""What each part of ``heal`` needs, and what it achieves. z3 proves these lemmas, and ``heal`` from them.
 
 As with the invariant, a mistake in a lemma can make the proof fail, but cannot make it pass.
 """
