@@ -15,7 +15,11 @@ pytestmark = pytest.mark.slow
 
 BEYOND_ANY_SEARCH = {
     *("the-hundredth-write-is-not-copied", "flush-keeps-one-byte-of-an-error"),
-    *("heal-keeps-a-worn-epoch", "heal-mounts-a-worn-epoch-without-a-flush"),
+    *(
+        "heal-keeps-a-worn-epoch",
+        "heal-mounts-a-worn-epoch-without-a-flush",
+        "heal-mounts-a-worn-epoch-without-a-quorum",
+    ),
 }
 ON_ONE_FILE = ("flush", "resync", "mount", "heal", "disconnect", "lock_kept", "read", "write", "unlock")
 IN_CI = {

@@ -167,7 +167,7 @@ def write(client: Client, content: bytes) -> None:
     """Prepare the members, edit the focus, and copy the edit. More faults may come before the copy."""
     nodes, tried = client.nodes, client.able(client.unread)
     error = writes.modify(nodes, client.file, flags=0)
-    end_write(client, with_room(client, tried, tried), error, "modify")
+    end_write(client, with_room(client, tried), error, "modify")
     if error:
         return
 
@@ -195,7 +195,7 @@ def create(client: Client, key: int) -> None:
     """Create an empty file at a free key."""
     nodes, tried = client.nodes, client.able(client.unlisted)
     error, client.file = topology.create(nodes, client.directory, None, key, 0, nodes.kind.type, nodes.kind.bytes, 0)
-    tried = with_room(client, tried, tried)
+    tried = with_room(client, tried)
     if end_all_or_nothing(client, tried, error, "create"):
         keep(client, nodes.place_of(client.number, key), EMPTY, lacking=set(nodes.slots) - client.sound)
         client.expected[client.place], client.unread = EMPTY, set()
@@ -206,16 +206,16 @@ def delete(client: Client) -> None:
     """Delete the locked file."""
     tried = client.able(client.unlisted | client.unread)
     error = topology.delete(client.nodes, client.directory, client.file, flags=0)
-    if end_write(client, with_room(client, tried, tried), error, "delete"):
+    if end_write(client, with_room(client, tried), error, "delete"):
         client.expected[client.place], client.is_deleted = None, True
     end_call(client, error, "delete")
 
 
 def rename(client: Client, key: int) -> None:
     """Attach the deleted file at a free key."""
-    tried, asked = client.able(client.unlisted | client.unread), client.able(client.unlisted)
+    tried = client.able(client.unlisted | client.unread)
     error = topology.rename(client.nodes, client.directory, client.file, 0, Blockref(key=key))
-    tried = with_room(client, tried, asked)
+    tried = with_room(client, tried)
     took = takers(client, tried, error, "rename")
     if error:  # the quorum may have been lost before the insertion
         took &= client.nodes.with_an_attached_file()
@@ -229,9 +229,9 @@ def rename(client: Client, key: int) -> None:
 
 def attach(client: Client, key: int) -> None:
     """Do the same with ``create``, which undoes a refused insertion."""
-    nodes, tried, asked = client.nodes, client.able(client.unlisted | client.unread), client.able(client.unlisted)
+    nodes, tried = client.nodes, client.able(client.unlisted | client.unread)
     error, _ = topology.create(nodes, client.directory, client.file, key, 0, nodes.kind.type, nodes.kind.bytes, 0)
-    if end_all_or_nothing(client, with_room(client, tried, asked), error, "create"):
+    if end_all_or_nothing(client, with_room(client, tried), error, "create"):
         note_name(client, client.number, key)
     end_call(client, error, "create")
 
@@ -241,7 +241,7 @@ def move(client: Client, number: int, key: int) -> None:
     nodes, source = client.nodes, client.directory
     target = lookups.lookup_init(nodes, nodes.inodes[number], flags=0)
     client.note_faults()
-    tried, asked = client.able(client.unlisted | client.unread), client.able(nodes.having(Fault.LIST))
+    tried = client.able(client.unlisted | client.unread)
     if target is None:
         assert not tried, "a lock must succeed exactly if a quorum is sound"
         unlock_all(client)
@@ -249,7 +249,7 @@ def move(client: Client, number: int, key: int) -> None:
 
     error = topology.move(nodes, source, target, client.file, 0, Blockref(key=key))
     client.sound -= nodes.having(Fault.SEARCH)  # the undo has not found the old place
-    if end_all_or_nothing(client, with_room(client, tried, asked), error, "move"):
+    if end_all_or_nothing(client, with_room(client, tried), error, "move"):
         require_access(client, source, set(), "move")
         require_access(client, target, set(), "move")
         client.expected[client.place] = None
@@ -268,10 +268,10 @@ def note_name(client: Client, number: int, key: int) -> None:
     client.expected[client.place] = client.content
 
 
-def with_room(client: Client, tried: set[int], asked: set[int]) -> set[int]:
+def with_room(client: Client, tried: set[int]) -> set[int]:
     """Return the nodes on which a write may begin. None if too few have room, so that no node may be marked."""
-    full: set[int] = client.nodes.having(Fault.NO_ROOM)
-    return tried - full if client.is_quorum(asked - full) else set()
+    able: set[int] = tried - client.nodes.having(Fault.NO_ROOM)
+    return able if client.is_quorum(able) else set()
 
 
 def end_write(client: Client, tried: set[int], error: int, call: str) -> bool:

@@ -35,6 +35,9 @@ def require_progress(client: Client) -> bool:
     if has_a_source:
         assert pfs.behind <= broken, "with a source that works, heal must unmark each node that works"
         assert nodes.remounted.isdisjoint(client.writers() - broken), "and it must not mount"
+    if used < EPOCH - 2 * MAXCLUSTER and not broken and client.writers() and client.is_quorum(working):
+        assert not pfs.behind, "once faults stop, one sound master must be enough"
+        assert pfs.dropped <= dropped, "and heal must keep its writes"
     if used >= EPOCH // 2 and not broken and client.is_quorum(client.writers()):
         assert pfs.dropped <= dropped or used == EPOCH - 1, "heal must store the writes before it begins a new epoch"
         assert pfs.tid % EPOCH <= MAXCLUSTER, "heal must begin a new epoch in time"

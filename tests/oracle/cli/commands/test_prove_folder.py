@@ -23,7 +23,7 @@ def wrong(tmp_path):
     return folder
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_pass_names_its_bound_and_the_code_that_it_does_not_cover():
     done = prove(PLAIN_PORT, "--slots", "1")
     assert done.exit_code == 0
