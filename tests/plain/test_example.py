@@ -20,7 +20,6 @@ from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injecte
 from hammer2_proofs.original.interleavings import check_implementation
 from hammer2_spec.original.semantics import REPAIRED, parse
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, PfsType
-from tests.plain.wrong_copies import WRONG_COPIES
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
@@ -28,7 +27,13 @@ EXAMPLE = ROOT / "examples" / "repaired"
 FEW_CASES = ("--slots=1", "--examples=5")
 ALL_MASTERS = Edit("hammer2_plain.failures:can_mount", "count_masters(pfs, is_soft=False) // 2 + 1", "pfs.nmasters")
 NAIVE_MAJORITY = Edit(
-    "hammer2_plain.failures:mount", *(WRONG_COPIES["mount-is-naive"][text].strip() for text in ("old", "new"))
+    "hammer2_plain.failures:mount",
+    "return recover(disks, pfs, tids)",
+    """if not can_mount(pfs, is_soft, len(tids)):
+    return Error.INCOMPLETE
+pfs.tid = max(pfs.tid, *tids.values())
+pfs.behind -= {slot for slot, tid in tids.items() if tid == max(tids.values())}
+return 0""",
 )
 """A mount takes the newest of any majority, and writes nothing."""
 NO_RESTAMP = Edit("hammer2_plain.failures:unmark_newest", "disks.restamp(slot, first)", "0")

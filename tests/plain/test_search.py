@@ -67,8 +67,8 @@ def test_the_machine_finds_a_wrong_copy_and_its_program_fails_in_that_folder(nam
 @pytest.mark.parametrize(
     ("roles", "count"),
     [
-        *[("M", 12), ("MM", 76), ("SM", 73), ("sm", 73), ("mm", 126)],
-        *(pytest.param(*case, marks=long) for case in [("SMM", 430), ("smm", 715), ("MMM", 4210)]),
+        *[("M", 12), ("MM", 76), ("SM", 73), ("sm", 87), ("mm", 154)],
+        *(pytest.param(*case, marks=long) for case in [("SMM", 430), ("smm", 1049), ("MMM", 4210)]),
     ],
 )
 def test_every_state_has_the_invariant_on_which_the_reductions_rely(roles, count):

@@ -105,14 +105,14 @@ def test_the_defaults_find_each_wrong_recovery_that_the_search_refutes(name):
 @pytest.mark.parametrize(
     ("name", "cause"),
     [
-        ("marked-nodes-are-flushed", "only this port: sync(slot 0"),
+        ("mount-ignores-a-failed-promise", "only this port: restamp(slot 0"),
         ("a-disconnect-does-not-mark", "only the plain port: the marks become [0]"),
     ],
 )
 def test_a_report_names_the_first_effect_that_differs(name, cause):
     plant(name)
     [divergence] = conform(*ONE_NODE)["divergences"]
-    assert cause in divergence["lines"][-1]
+    assert cause in "".join(divergence["lines"][-2:])
 
 
 @pytest.mark.parametrize(

@@ -200,9 +200,11 @@ class Nodes(Chains):
         return self.disks[slot].tid == BLANK and self.root_tid(slot) != BLANK
 
     def _refuses(self, slot: int, fault: Fault, needs_its_memory: bool = True) -> bool:
+        if self.fails(slot, fault):
+            return True
         if self.fails(slot, Fault.BLANK):
             self.replace_disk(slot)
-        if self.fails(slot, fault) or self.is_fenced(slot) or (needs_its_memory and self.is_replaced(slot)):
+        if self.is_fenced(slot) or (needs_its_memory and self.is_replaced(slot)):
             self.faults[slot].add(fault)
             return True
         return False
