@@ -15,7 +15,7 @@ from hammer2_proofs.engines.interpreter.values import Value, concrete
 from hammer2_proofs.plain.induction.states import Template
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.invariant import check_invariant
-from hammer2_proofs.plain.sequences.media import BLANK, DIRECTORIES, KINDS
+from hammer2_proofs.plain.sequences.media import DIRECTORIES, KINDS
 from hammer2_proofs.plain.sequences.program import ROLES, Broken, Plan, Program, Run, Step, broken_by, drawn
 from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.support.options import DEFAULT_SEED
@@ -133,7 +133,7 @@ def _ways_to(client: Any) -> Iterator[list[Step]]:
     """Yield programs that end with the same files, the same sound nodes and the same locks."""
     resyncs = [Step("resync", (node,)) for node in sorted(client.sound - client.masters)]
     disconnects = [Step("disconnect", (node,)) for node in client.nodes.slots if node not in client.sound]
-    disconnects += [Step("replace_disk", (node,)) for node, disk in enumerate(client.nodes.disks) if disk.tid == BLANK]
+    disconnects += [Step("replace_disk", (node,)) for node in sorted(client.nodes.blank())]
     files, locks = [*_making_the_files(client)], [*_taking_the_locks(client)]
     pasts = files, [*files, Step("flush")], [Step("restart"), *files, Step("flush")]
     for first, then in product([[], *pasts], [[], *pasts]):

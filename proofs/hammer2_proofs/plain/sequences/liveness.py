@@ -3,7 +3,7 @@
 from hammer2_plain import healing
 from hammer2_proofs.plain.sequences import other_group, recovery
 from hammer2_proofs.plain.sequences.faults import FAULTS
-from hammer2_proofs.plain.sequences.media import BLANK, EPOCH
+from hammer2_proofs.plain.sequences.media import EPOCH
 from hammer2_proofs.plain.sequences.theorem import Certainty, Client
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -16,7 +16,7 @@ def heal(client: Client) -> None:
 def require_progress(client: Client) -> bool:
     """Call ``heal``, and check what it achieves. Return whether it had to do so without giving up a write."""
     nodes, pfs = client.nodes, client.nodes.pfs
-    blank = {node for node in nodes.slots if nodes.disks[node].tid == BLANK}
+    blank = nodes.blank()
     used, dropped = 0 if client.is_soft else pfs.tid % EPOCH, set(pfs.dropped)
     is_first = (
         not client.is_soft and pfs.tid == 0 and blank == set(nodes.slots) and client.nmasters <= len(client.masters)

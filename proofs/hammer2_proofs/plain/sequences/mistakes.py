@@ -49,7 +49,7 @@ def require_step(name: str, arguments: Sequence[int], slots: range, places: Sequ
     allowed["key"] = sorted({place.key for place in places})
     for parameter, argument in zip(forms[0], arguments, strict=True):
         if not isinstance(argument, int):
-            raise ValueError(f"the {parameter} of {name} is {argument!r}; expected a whole number")  # noqa: TRY004 - as for all mistakes
+            raise ValueError(f"the {parameter} of {name} is {argument!r}; expected a whole number")  # noqa: TRY004 - Run promises ValueError
         if argument not in allowed.get(parameter, [argument]):
             raise ValueError(f"the {parameter} of {name} is {argument!r}; expected one in {allowed[parameter]}")
 

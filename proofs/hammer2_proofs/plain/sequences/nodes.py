@@ -64,7 +64,10 @@ class Nodes(Chains):
 
     def versions(self, slot: int) -> list[Disk]:
         """Return a node's disk as it is, and as a late write would leave it."""
-        return [self.disks[slot], *[late.disk for late in [self.late_writes[slot]] if late is not None]]
+        disks, late = [self.disks[slot]], self.late_writes[slot]
+        if late is not None:
+            disks.append(late.disk)
+        return disks
 
     def all_versions(self) -> list[Disk]:
         """Return those of all nodes."""
@@ -224,6 +227,10 @@ class Nodes(Chains):
             self.store(slot, late.disk)
             self.volume_tids[slot] = max(self.volume_tids[slot], late.volume_tid)
         self.late_writes[slot] = None
+
+    def blank(self) -> set[int]:
+        """Return the nodes whose disk is blank."""
+        return {slot for slot in self.slots if self.disks[slot].tid == BLANK}
 
     def blank_disk(self) -> Disk:
         """Return a disk that is only formatted."""
