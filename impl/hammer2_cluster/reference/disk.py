@@ -88,6 +88,12 @@ class Disk:
         """The lowest offset that a crash could lose. A mount syncs before it trusts such a header."""
         return min(self._cache, default=self.size)
 
+    def copy(self) -> "Disk":
+        """Return another disk with the same synced contents and the same power, and without planned failures."""
+        copy = Disk(self.durable)
+        copy.has_power = self.has_power
+        return copy
+
     def lose_power(self) -> None:
         """Discard the cache, and refuse all calls until ``has_power`` is set again."""
         self.has_power = False

@@ -7,22 +7,25 @@ import pytest
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.replication.local import Store
+from hammer2_cluster.replication.resynchronization.node_steps import NodeSteps
 from hammer2_cluster.replication.resynchronization.reclaim import (
-    durable_roots,
-    oldest_to_spare,
+    dispensable,
     remove_snapshot,
     snapshots_on,
 )
 from hammer2_cluster.replication.resynchronization.resync import CHECKPOINT_EVERY
 from hammer2_cluster.replication.resynchronization.resync_worker import ATTEMPTS
+from hammer2_cluster.replication.resynchronization.whole_copies import durable_roots
+from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.device.queued import QueuedDevice
 from hammer2_cluster.storage.files.pfs import make_root
-from hammer2_cluster.storage.tree.making import open_volume
+from hammer2_cluster.storage.tree.chains import dirhash
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import by_seed
 from tests.support.store_kit import (
@@ -202,13 +205,16 @@ def test_node_replaced_during_the_snapshot_query_counts_as_having_none() -> None
 
 @pytest.mark.claims("C94")
 def test_copy_that_is_not_synced_does_not_count() -> None:
-    below = FaultyDevice(with_snapshots()[0])
-    with closing(QueuedDevice(below, "node 0")) as queue:
-        volume = at_once(open_volume(queue))
-        assert len(at_once(durable_roots(volume))) == 1 + len(OLD)
+    first, *others = with_snapshots()
+    below = FaultyDevice(first)
+    with closing(QueuedDevice(below, "node 0")) as queue, closing(Engine(Inline(3), [queue, *others])) as engine:
+        on = engine.runner.client("counter", engine.chains)
+        steps = NodeSteps(on, 2, deref(engine.clients[0].root.pmp), engine.chains, engine.control, engine.failures)
+        keys = [*map(dirhash, OLD)]
+        assert len(engine.runner.run("counter", durable_roots(steps, 0, keys))) == len(OLD)
         below.faults.append(Fault(Kind.WRITE_ERROR))
         at_once(queue.sync())
-        assert at_once(durable_roots(volume)) == []
+        assert engine.runner.run("counter", durable_roots(steps, 0, keys)) == []
 
 
 @pytest.mark.claims("C94")
@@ -302,8 +308,8 @@ def test_snapshots_with_the_same_tid_are_not_interchangeable() -> None:
     store = reopen(devices)
     first, second = at_once(snapshots_on(store.chains, deref(store.volumes[0])))
     second = second._replace(mirror_tid=first.mirror_tid)  # as in stores written before the catalog existed
-    assert oldest_to_spare([first, second], [[first], [second]]) is None
-    assert oldest_to_spare([first, second], [[first, second], [second]]) == second
+    assert dispensable([first, second], [[first], [second]]) == []
+    assert dispensable([first, second], [[first, second], [second]]) == [second]
 
 
 @pytest.mark.claims("C94")

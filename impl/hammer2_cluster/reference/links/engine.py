@@ -69,9 +69,9 @@ class _LinkedFilesystem(ListedFilesystem):
 class LinkedEngine(SteppedEngine):
     """An engine in which the operations under a lock reach the nodes only through messages."""
 
-    def __init__(self, *arguments: Any) -> None:  # noqa: ANN401 - passed on unchanged
+    def __init__(self, *arguments: Any, mounts_later: bool = False) -> None:  # noqa: ANN401 - passed on unchanged
         self._linked: Final[dict[int, LinkedChains]] = {}
-        super().__init__(*arguments)
+        super().__init__(*arguments, mounts_later=mounts_later)
         shared = self.runner.shared
         report, cannot_read = shared.report, shared.cannot_read
         shared.report = lambda client, chain: report(client, at_its_node(chain))

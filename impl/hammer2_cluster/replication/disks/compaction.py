@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.replication.disks.tree_diff import content_of
+from hammer2_cluster.storage.device.device import ReadError
 from hammer2_cluster.storage.files.blocks import super_root_entry
 from hammer2_cluster.storage.files.file_data import is_fragmented
 from hammer2_cluster.storage.tree import flush
@@ -17,7 +17,7 @@ from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.check_codes import check_code
 from hammer2_cluster.storage.tree.free_extents import FreeExtents
 from hammer2_cluster.storage.tree.layout import MAX_RADIX, UNIT_BYTES
-from hammer2_cluster.storage.tree.volume import Volume, entries_in, table_of
+from hammer2_cluster.storage.tree.volume import Volume, content_of, entries_in, table_of
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, BrefType
 
 _FRUITLESS_ROUNDS: Final = 8
@@ -117,7 +117,12 @@ class _Round:
         for block, entry in self._blocks.items():
             if block in places:
                 self._poll()
-                copies[block] = await self._copy(entry, places[block], copies)
+                try:
+                    copies[block] = await self._copy(entry, places[block], copies)
+                except ReadError:
+                    if entry.type != BrefType.DATA:
+                        raise
+                    del places[block]  # it stays where it is, because a later read may succeed
         top = super_root_entry(volume).data_off
         references = [top, *(child for children in self._children.values() for child in children)]
         volume.freemap.recount(places.get(block, block) for block in references)
@@ -126,12 +131,10 @@ class _Round:
         await flush.sync_beside(volume)
 
     async def _copy(self, entry: Entry, place: int, copies: dict[int, Entry]) -> Entry:
-        """Write a block to its new place, and return its entry. Data keeps its check code, so damage stays visible."""
+        """Write a block to its new place, and return its entry. Raises ReadError, WriteError."""
         moved = entry._replace(data_off=place)
-        if entry.type == BrefType.DATA:
-            content, _ = await self._volume.read(entry)
-        else:
-            content = bytearray(await content_of(self._volume, entry))
+        content = bytearray(await content_of(self._volume, entry))
+        if entry.type != BrefType.DATA:
             table = table_of(entry.type, content)
             for child in entries_in(entry.type, content):
                 if (copy := copies.get(child.data_off)) is not None:

@@ -9,12 +9,12 @@ from functools import cached_property, partial
 from hashlib import blake2b, sha256
 from typing import Final, NamedTuple
 
-from hammer2_cluster.replication.disks.tree_diff import content_of, element_of, entries_below
+from hammer2_cluster.replication.disks.tree_diff import element_of, entries_below
 from hammer2_cluster.storage.device.device import Device, ReadError
 from hammer2_cluster.storage.tree.block_table import BlockTable
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.inode_data import TABLE_AT, InodeData, is_direct
-from hammer2_cluster.storage.tree.volume import Volume, entries_in
+from hammer2_cluster.storage.tree.volume import Volume, content_of, entries_in
 from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, SET_COUNT, BrefType
 

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.storage.device.device import DeviceError
-from hammer2_cluster.storage.files.blocks import identity, super_root_entry
+from hammer2_cluster.storage.files.blocks import Block, Unreadable, identity, remains_of, super_root_entry
 from hammer2_cluster.storage.files.replicas import Replicas
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import Entry
@@ -46,8 +46,8 @@ async def _walk(
     is_good: dict[int, bool] = {}
     for entry, inode in entries:  # grows meanwhile
         if entry.data_off not in is_good:
-            if entry not in verified and (block := await read(0, entry)).is_good:
-                verified[entry] = [*entries_in(entry.type, block.data)]
+            if entry not in verified and isinstance(block := await read(0, entry), bytes):
+                verified[entry] = [*entries_in(entry.type, block)]
             is_good[entry.data_off] = entry in verified
             above = entry if entry.type == BrefType.INODE else inode
             entries.extend((child, above) for child in verified.get(entry, ()))
@@ -103,26 +103,26 @@ async def scrub(
                 content = await _data_of(replicas, index, entry, inode)
             else:
                 content = await _table_of(replicas, index, entry, tables[identity(entry)])
-            if content is not None and await _rewrite(volumes[index], entry, content):
+            if isinstance(content, bytes) and await _rewrite(volumes[index], entry, content):
                 rewritten.add((index, entry.data_off))
                 count(index)
     return len(rewritten)
 
 
-async def _data_of(replicas: Replicas, index: int, entry: Entry, inode: Entry) -> bytes | None:
+async def _data_of(replicas: Replicas, index: int, entry: Entry, inode: Entry) -> Block:
     """Return the content of a damaged data block, from another copy or version of its file."""
     file = await replicas.id_of({index: inode})
-    return None if file is None else await deref(replicas.lenders).block(file, entry)
+    return Unreadable() if file is None else await deref(replicas.lenders).block(file, entry)
 
 
-async def _table_of(replicas: Replicas, index: int, entry: Entry, donors: list[tuple[int, Entry]]) -> bytes | None:
+async def _table_of(replicas: Replicas, index: int, entry: Entry, donors: list[tuple[int, Entry]]) -> Block:
     """Return the content of a damaged inode or indirect block, if a donor has the bytes that it lacks."""
-    damaged = (await replicas.read(index, entry)).data
+    damaged = remains_of(await replicas.read(index, entry))
     for donor in donors:
-        for content in _guesses(damaged, (await replicas.read(*donor)).data):
+        for content in _guesses(damaged, remains_of(await replicas.read(*donor))):
             if content and matches(entry.methods, entry.check, content):
                 return content
-    return None
+    return Unreadable()
 
 
 async def _rewrite(volume: Volume, entry: Entry, content: bytes) -> bool:

@@ -7,10 +7,12 @@ disk that is put back is recognized and takes no part.
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup_done
 from hammer2_cluster.original.objects import Cluster
@@ -27,8 +29,17 @@ from hammer2_spec.replication.protocol.writing import replacement_pending
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Lookup, OpFlag
 
 OLD_MEDIUM: Final = "its medium was replaced by a newer one; put that one back, or replace the node"
+_MAYBE_OLD_MEDIUM: Final = "its medium may have been replaced, but no node present can read the record of that"
 _DISK_ID: Final = re.compile(rb"[0-9a-f]{32}")
 """The name of a record."""
+
+
+@dataclass(frozen=True, slots=True)
+class LostRecord(Unknown):
+    """A record that could not be read."""
+
+    tid: int
+    """The tid of its write. The disk that it names has since got that version or none, and the old disk never has."""
 
 
 class _Record(NamedTuple):
@@ -45,31 +56,41 @@ class Successors:
     def __init__(self) -> None:
         """Start without records."""
         self._known: Final[dict[int, _Record]] = {}
+        self._lost: Final[dict[int, int]] = {}
+        """The tid of the newest record of each node that some root could not read."""
 
-    def learn(self, tid: int, media: Mapping[int, bytes]) -> None:
+    def learn(self, tid: int, media: Mapping[int, bytes | LostRecord]) -> None:
         """Add the records of a root at this tid: the disk id of each replaced node."""
         for node, disk_id in media.items():
-            record = _Record(tid, disk_id)
-            self._known[node] = max(record, self._known.get(node, record))
+            if isinstance(disk_id, LostRecord):
+                self._lost[node] = max(disk_id.tid, self._lost.get(node, 0))
+            else:
+                record = _Record(tid, disk_id)
+                self._known[node] = max(record, self._known.get(node, record))
 
-    def has_replaced(self, volume: Volume) -> bool:
-        """Return whether another disk has replaced this one."""
-        known = self._known.get(volume.hmp)
-        return known is not None and known.medium != volume.header.volume_id
+    def objection_to(self, volume: Volume) -> str:
+        """Return why a filled disk takes no part if another has replaced it, or may have. Else the empty string."""
+        record = self._known.get(volume.hmp)
+        if record is not None and record.medium != volume.header.volume_id:
+            return OLD_MEDIUM
+        newest_read = max(volume.header.mirror_tid, record.tid if record else 0)
+        return _MAYBE_OLD_MEDIUM if 0 < volume.header.mirror_tid <= newest_read < self._lost.get(volume.hmp, 0) else ""
 
 
-async def recorded(root: StoredChain, content: Content = Content.FILES) -> dict[int, bytes]:
-    """Return the readable records below one node's PFS root."""
+async def recorded(root: StoredChain, content: Content = Content.FILES) -> dict[int, bytes | LostRecord]:
+    """Return the records below one node's PFS root."""
     if content is Content.ANY_TREE:
         return {}
-    found: dict[int, bytes] = {}
+    found: dict[int, bytes | LostRecord] = {}
     async with tree_diff.inode_at(root, ()) as item:
         for node in range(MAXCLUSTER):
             chain = await tree_diff.below(item, node, Lookup.ALWAYS)
             if chain is None:
                 continue
-            if not chain.error and chain.bref.type == BrefType.INODE and chain.bref.key == node:
-                if disk_id := _DISK_ID.fullmatch(InodeData.read(deref(chain.data)).name):
+            if chain.bref.type == BrefType.INODE and chain.bref.key == node:
+                if chain.error:
+                    found[node] = LostRecord(chain.bref.mirror_tid)
+                elif disk_id := _DISK_ID.fullmatch(InodeData.read(deref(chain.data)).name):
                     found[node] = bytes.fromhex(disk_id[0].decode())
             root.volume.unlock(chain)
     return found

@@ -5,12 +5,17 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DivergedError
 from hammer2_cluster.storage.tree.ancestry import History
-from hammer2_cluster.storage.tree.lineage import Receipt
+from hammer2_cluster.storage.tree.lineage import Receipt, last_write
+from hammer2_cluster.storage.tree.volume_header import ANY_TID
 from hammer2_spec.replication.descent import Sighting
 
 TOO_OLD: Final = (
     "its image is too old to be compared with the others; put the node's newer image back, "
     "or save its files with 'store rescue', move it away and replace the node"
+)
+IN_DOUBT: Final = (
+    "its receipt cannot be read, and it has writes that the others lack; "
+    "save its files with 'store rescue', move its image away and replace the node"
 )
 RECEIPT_FILE: Final = "receipt"
 """In a client's directory: the last write that was acknowledged to it."""
@@ -60,6 +65,24 @@ def too_old(nodes: Mapping[int, History], strays: Collection[int]) -> list[int]:
         number
         for number, held in compared.items()
         if not held.is_master and any(version.cannot_tell(number, held) for version in compared.values())
+    ]
+
+
+def in_doubt(nodes: Mapping[int, History]) -> list[int]:
+    """Return the nodes to leave out, because only their unknown receipts could tell whether they may be overwritten."""
+    newest = max((version.tid for version in nodes.values() if version.is_master), default=ANY_TID)
+
+    def may_lose_a_write(number: int, held: History) -> bool:
+        is_ahead = not held.is_master and last_write(held.lineage) > newest  # a session would adopt a master's
+        others = nodes.values()
+        return is_ahead or any(
+            other.lacks_by_lineage(held) or other.lacks_by_ancestry(number, held) for other in others
+        )
+
+    return [
+        number
+        for number, held in nodes.items()
+        if held.is_receipt_unknown and may_lose_a_write(number, held.at_worst())
     ]
 
 

@@ -1,28 +1,40 @@
 """Read the outbox of a soft member: its own writes, in batches beside the live tree.
 
 A batch is a PFS root in the node's super-root. Its key is its number, so it is never listed, copied or mounted by name.
-It holds the last content of each name that it changes. Only the newest batch takes writes, until a merge seals it.
+Only the newest batch takes writes, until a merge seals it. A write takes the place of the one before it if its writer
+has seen that. Otherwise it gets the next key of the name's hash, so the keys give the order of the writes to a name.
 A write that cannot be read stays pending, and hides the older content of its name, until it is replaced or given up.
 
 A soft write has the bit SOFT_WRITE in its tid. Releases up to 0.5.0 made such writes in the live tree itself. That tree
 then counts as a sealed batch, whose writes have replaced nothing.
 """
 
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
+from enum import IntFlag
 from functools import cached_property, lru_cache
 from hashlib import blake2b
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import DamagedError, NotFoundError, StoreError, UnavailableError
+from hammer2_cluster.core.unknown import UNKNOWN, Unknown
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, summary_of
-from hammer2_cluster.replication.outbox.marks import NO_BATCH, Mark, read_mark
+from hammer2_cluster.replication.outbox.marks import NO_BATCH, LostMark, Mark, read_mark
 from hammer2_cluster.storage.device.device import DisconnectedError, ReadError
-from hammer2_cluster.storage.files.blocks import Block, super_root_entry
+from hammer2_cluster.storage.files.blocks import Block, Gap, Unreadable, block_of, descending, super_root_entry
 from hammer2_cluster.storage.files.directory import shown, with_name
 from hammer2_cluster.storage.files.pfs import LABEL
-from hammer2_cluster.storage.files.replicas import Copies, Range, Replicas, leading
+from hammer2_cluster.storage.files.replicas import (
+    UNNAMED,
+    Copies,
+    Incomplete,
+    Range,
+    Replicas,
+    gaps_in,
+    leading,
+    readable_part,
+)
 from hammer2_cluster.storage.files.view import Listing, View, name_of_gap
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chains import UUID_BYTES, dirhash
@@ -49,6 +61,14 @@ class BlankError(MemberError):
     """The disk is new, and has no live tree yet."""
 
 
+class AfterLoss(IntFlag):
+    """The ``pfs_subtype`` of a write that could not read the one before it. It counts if the merge cannot either."""
+
+    GIVES_IT_UP = 1
+    CREATES = 2
+    """No file was there before the lost write."""
+
+
 class Batch(NamedTuple):
     """The root of a batch."""
 
@@ -68,6 +88,10 @@ class Batch(NamedTuple):
     ranges: tuple[Range, ...] = (ALL_FILES,)
     """The keys of the writes that count. ``SoftView.unmerged`` narrows them."""
 
+    def has_keys(self, first: int, last: int) -> bool:
+        """Return whether some keys of a range count."""
+        return any(start <= last and first <= end for start, end in self.ranges)
+
 
 _UNKNOWN_WRITES: Final = Batch(LAST_KEY, {}, LOST_ID, is_sealed=True, space=1)
 """Stands for the writes that a lost volume header, or a lost table of the super-root, may have led to."""
@@ -80,9 +104,9 @@ def _corrected(entry: Entry, damaged: bytes) -> Block:
     for bit in range(8 * len(data)):
         data[bit // 8] ^= 1 << bit % 8
         if matches(entry.methods, entry.check, data):
-            return Block(bytes(data), True)
+            return bytes(data)
         data[bit // 8] ^= 1 << bit % 8
-    return Block(bytes(data), False)
+    return Unreadable(damaged)
 
 
 def reader_of(volume: Volume) -> Replicas:
@@ -96,35 +120,40 @@ def reader_of(volume: Volume) -> Replicas:
             raise MemberError(with_name(volume.name, failure)) from None
         except ReadError as failure:
             volume.note_unreadable(f"block {entry.offset:#x}", failure)
-            return Block(b"", False)
+            return Unreadable()
         if error:
             volume.note_unreadable(f"block {entry.offset:#x}")
             if entry.flags & BrefFlag.PFSROOT and 0 < entry.key <= LAST_KEY:
                 return _corrected(entry, bytes(data))
-        return Block(bytes(data), not error)
+        return block_of(data, error)
 
     return Replicas(read).rereading()
 
 
 def pieces_of(replicas: Replicas, file: Copies) -> Iterator[bytes]:
     """Yield a file's content, from a reader that never waits. Raises DamagedError."""
-    pieces = replicas.pieces(file)
-
-    async def next_piece() -> bytes | None:
-        return await anext(pieces, None)
-
-    while (piece := at_once(next_piece())) is not None:
-        yield piece
+    return _each_at_once(replicas.pieces(file))
 
 
-async def read_batches(replicas: Replicas, volume: Volume) -> list[Batch]:
-    """Return a node's batches, the oldest first. Raises DamagedError."""
+def _each_at_once[Item](items: AsyncIterator[Item]) -> Iterator[Item]:
+    async def next_item() -> Item | None:
+        return await anext(items, None)
+
+    while (item := at_once(next_item())) is not None:
+        yield item
+
+
+async def read_batches(replicas: Replicas, volume: Volume) -> list[Batch] | Unknown:
+    """Return a node's batches, the oldest first."""
     node = volume.hmp
     super_root = super_root_entry(volume)
-    roots, gaps = await replicas.children({node: super_root}, 0, LAST_KEY)
+    roots = await replicas.children({node: super_root}, 0, LAST_KEY)
+    live = await replicas.element({node: super_root}, dirhash(LABEL))
+    if isinstance(roots, Unknown) or isinstance(live, Unknown):
+        return UNKNOWN
     batches: list[Batch] = []
     for key, root in roots.items():
-        if (content := await replicas.content(root)) is None:
+        if isinstance(content := await replicas.content(root), Unreadable):
             batches.append(_UNKNOWN_WRITES._replace(key=key, root=root))
             continue
         inode = InodeData.read(content)
@@ -134,10 +163,6 @@ async def read_batches(replicas: Replicas, volume: Volume) -> list[Batch]:
             batches[-1] = batches[-1]._replace(id=parent)
         began_at, followed_tid = inode.origin
         batches.append(Batch(key, root, inode.pfs_fsid, is_sealed, inode.size, followed_tid, parent, began_at))
-    live_roots, live_gaps = await replicas.children({node: super_root}, dirhash(LABEL), dirhash(LABEL))
-    if gaps or live_gaps:
-        raise _lost_outbox(volume)
-    live = live_roots.get(dirhash(LABEL))
     if live is not None and leading(live).mirror_tid & SOFT_WRITE:
         batch_id = blake2b(b"%d" % leading(live).mirror_tid, digest_size=UUID_BYTES).digest()
         if all(batch.id != batch_id for batch in batches):
@@ -146,7 +171,8 @@ async def read_batches(replicas: Replicas, volume: Volume) -> list[Batch]:
     return batches
 
 
-def _lost_outbox(volume: Volume) -> DamagedError:
+def lost_outbox(volume: Volume) -> DamagedError:
+    """Return the error for a node whose batches are unknown."""
     return DamagedError(f"{volume.name}: the list of its soft writes cannot be read: {volume.unreadable}")
 
 
@@ -161,27 +187,27 @@ class SoftView(View):
         self.batches: Final[list[Batch]] = []
         self.doubt = volume.doubt
         """Why whole batches may be missing; empty if none can be."""
-        try:
-            self.batches.extend(at_once(read_batches(replicas, volume)))
-        except DamagedError:
+        if isinstance(batches := at_once(read_batches(replicas, volume)), Unknown):
             self.doubt = f"its super-root is damaged: {volume.unreadable}"
+        else:
+            self.batches.extend(batches)
         try:
             super().__init__({self.node: volume}, replicas=replicas)
         except DamagedError:
-            if self.doubt:
-                raise _lost_outbox(volume) from None
+            if self.doubt or isinstance(self.roots, Unknown):
+                raise lost_outbox(volume) from None
             raise BlankError(f"node {self.node} holds no files yet; run resync") from None
-        if self.doubt and (self.batches or self.pfs_type == PfsType.SOFT_MASTER):
+        if self.doubt and (self.batches or isinstance(own := self.pfs_type, Unknown) or own == PfsType.SOFT_MASTER):
             self.batches.append(_UNKNOWN_WRITES)
 
     @property
-    def pfs_type(self) -> int | None:
-        """The node's type, or None if its root is damaged."""
+    def pfs_type(self) -> int | Unknown:
+        """The node's type."""
         root = self.inode_of(self.live)
-        return None if root is None else root.pfs_type
+        return root if isinstance(root, Unknown) else root.pfs_type
 
     @cached_property
-    def mark(self) -> Mark | None:
+    def mark(self) -> Mark | LostMark | None:
         """The mark in the node's own tree."""
         return at_once(read_mark(self.replicas, self.live, self._slot))
 
@@ -192,8 +218,20 @@ class SoftView(View):
 
     @cached_property
     def pending(self) -> list[Batch]:
-        """The batches that the node's own tree lacks."""
-        return self.unmerged(self.mark) if self.batches else []
+        """The batches that the node's own tree is not known to contain."""
+        if not self.batches or isinstance(self.mark, LostMark):
+            return self.batches
+        return self.unmerged(self.mark)
+
+    def require_no_merged_write(self) -> None:
+        """Raise DamagedError if ``pending`` may have a write that the node's tree has got, and has since replaced."""
+        if not self.batches or not isinstance(self.mark, LostMark):
+            return
+        entry = self.mark.entry
+        sealed = max((batch.key for batch in self.batches if batch.is_sealed), default=0)
+        for batch in self.batches:
+            if batch.space and batch.key <= sealed and (entry is None or batch.began_at < entry.mirror_tid):
+                raise DamagedError(f"node {self.node} cannot read which of its writes are merged; run resync")
 
     def unmerged(self, mark: Mark | None) -> list[Batch]:
         """Return the batches, and the parts of batches, that a version with this mark lacks."""
@@ -219,46 +257,75 @@ class SoftView(View):
         """Whether a merge has writes to commit, or to drop."""
         return any(batch.space for batch in self.batches)
 
-    def writes_to(self, name: bytes) -> Iterator[tuple[Batch, Copies | None]]:
-        """Yield the pending writes to a name, the newest first. None stands for a lost table that may hold one."""
+    def newest_first(self, batch: Batch, name: bytes) -> Iterator[Entry | Unreadable]:
+        """Yield the entries of a batch that have the hash of a name, and each lost table that may hold one."""
+        first = dirhash(name)
+        if not batch.root:
+            return iter([Unreadable()])
+        return _each_at_once(
+            descending(self.replicas.read, self.node, leading(batch.root), first, first | DIRHASH_LOMASK)
+        )
+
+    def writes_to(self, name: bytes) -> Iterator[tuple[Batch, Copies | Unknown]]:
+        """Yield the pending writes to a name, the newest first. One whose name or table is lost may be among them."""
         key = dirhash(name)
         for batch in reversed(self.pending):
-            if not any(first <= key | DIRHASH_LOMASK and key <= last for first, last in batch.ranges):
+            if not batch.has_keys(key, key | DIRHASH_LOMASK):
                 continue
-            try:
-                file = at_once(self.replicas.find(batch.root, name)) if batch.root else None
-            except NotFoundError:
-                continue
-            except DamagedError:
-                file = None
-            if file is None or leading(file).mirror_tid & SOFT_WRITE:
-                yield batch, file
+            for entry in self.newest_first(batch, name):
+                if isinstance(entry, Unknown):
+                    yield batch, entry
+                elif entry.mirror_tid & SOFT_WRITE and batch.has_keys(entry.key, entry.key):
+                    file = {self.node: entry}
+                    if at_once(self.replicas.name(file)) in (name, UNNAMED + b"%x" % entry.key):
+                        yield batch, file
 
-    def writes_in(self, batch: Batch) -> Iterator[tuple[bytes, Range, Copies]]:
-        """Yield the name, keys and inode of each write of a batch. A lost table has a made-up name, and no inode."""
-        for first, last in batch.ranges:
-            files, gaps = at_once(self.replicas.children(batch.root, first, last)) if batch.root else ({}, [ALL_FILES])
-            for gap in gaps:
-                yield name_of_gap(gap), (max(first, gap[0]), min(last, gap[1])), {}
-            for key, file in files.items():
+    def writes_in(self, batch: Batch) -> Iterator[tuple[bytes, Range, Copies | Unknown]]:
+        """Yield the name, keys and inode of each write of a batch. A lost table has a made-up name."""
+        for first, last in sorted(batch.ranges):
+            lost_root = Incomplete({}, [Gap(first, last, self.node, 0)])
+            files = at_once(self.replicas.children(batch.root, first, last)) if batch.root else lost_root
+            for gap in gaps_in(files):
+                yield b"%s-%d" % (name_of_gap(gap), batch.key), (gap.first, gap.last), UNKNOWN
+            for key, file in readable_part(files).items():
                 if leading(file).mirror_tid & SOFT_WRITE:
-                    yield at_once(self.replicas.name(file)), (key, key), file
+                    yield self._name_of(batch, file), (key, key), file
 
-    def inode_of(self, file: Copies) -> InodeData | None:
-        """Return the fields of an inode, or None if it is damaged."""
-        content = at_once(self.replicas.content(file))
-        return None if content is None else InodeData.read(content)
+    def _name_of(self, batch: Batch, file: Copies) -> bytes:
+        """Return the name of a write. If that is lost, a later write that gives this one up has it."""
+        name = at_once(self.replicas.name(file))
+        key = leading(file).key
+        if name != UNNAMED + b"%x" % key:
+            return name
+        for later in (later for later in self.batches if later.key >= batch.key and later.root):
+            first = key + 1 if later.key == batch.key else key & ~DIRHASH_LOMASK
+            for successor in readable_part(
+                at_once(self.replicas.children(later.root, first, key | DIRHASH_LOMASK))
+            ).values():
+                inode = self.inode_of(successor)
+                if isinstance(inode, InodeData) and inode.pfs_subtype & AfterLoss.GIVES_IT_UP:
+                    return inode.name
+        return name
+
+    def inode_of(self, file: Copies | Unknown) -> InodeData | Unknown:
+        """Return the fields of an inode."""
+        content = file if isinstance(file, Unknown) else at_once(self.replicas.content(file))
+        return content if isinstance(content, Unknown) else InodeData.read(content)
 
     def pending_names(self) -> list[bytes]:
         """Return the sorted names that have a pending write or removal."""
         return sorted({name for batch in self.pending for name, _, _ in self.writes_in(batch)})
 
-    def digest_of(self, name: bytes) -> bytes:
+    def digest_of(self, file: Copies, inode: InodeData) -> bytes:
+        """Return the digest of a write. Those of releases up to 0.6.0 have to be read for that."""
+        return inode.pfs_fsid if inode.pfs_fsid != NO_FILE or inode.type == WHITEOUT else self.hash_of(file)
+
+    def digest_shown(self, name: bytes) -> bytes:
         """Return the digest of the content that the member shows under a name, or that a lost write has replaced."""
         visible_tid = self.tid
-        for batch, file in self.writes_to(name):
-            if file is not None and (inode := self.inode_of(file)) is not None:
-                return inode.pfs_fsid if inode.pfs_fsid != NO_FILE or inode.type == WHITEOUT else self.hash_of(file)
+        for batch, write in self.writes_to(name):
+            if isinstance(write, dict) and isinstance(inode := self.inode_of(write), InodeData):
+                return self.digest_of(write, inode)
             visible_tid = batch.began_at
         try:
             file = super().find(name)
@@ -277,9 +344,11 @@ class SoftView(View):
 
     def find(self, name: bytes, label: bytes | None = None) -> Copies:
         """See ``View.find``. A snapshot has no pending writes. The live tree's own label skips the lost ones."""
+        if label is None:
+            self.require_no_merged_write()
         for _, file in self.writes_to(name) if label in (None, LABEL) else ():
-            inode = self.inode_of(file or {})
-            if file and inode and inode.type != SUPERSEDED:
+            inode = self.inode_of(file)
+            if isinstance(file, dict) and isinstance(inode, InodeData) and inode.type != SUPERSEDED:
                 if inode.type == WHITEOUT:
                     raise NotFoundError(f"there is no {shown(name)}")
                 return file
@@ -299,14 +368,16 @@ class SoftView(View):
 
     def listing(self, label: bytes | None = None) -> Listing:
         """See ``View.listing``."""
+        if label is None:
+            self.require_no_merged_write()
         sizes, damaged_names, is_complete = super().listing(label)
         damaged = {*damaged_names}
         for batch in self.pending if label in (None, LABEL) else ():
             for name, _, file in self.writes_in(batch):
                 sizes.pop(name, None)
                 damaged.discard(name)
-                is_complete &= bool(file)
-                if (inode := self.inode_of(file)) is None or inode.type == SUPERSEDED:
+                is_complete &= not isinstance(file, Unknown)
+                if isinstance(inode := self.inode_of(file), Unknown) or inode.type == SUPERSEDED:
                     damaged.add(name)
                 elif inode.type != WHITEOUT:
                     sizes[name] = inode.size

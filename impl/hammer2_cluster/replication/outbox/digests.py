@@ -6,7 +6,7 @@ from hashlib import blake2b
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import check_deadline
-from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.core.unknown import known
 from hammer2_cluster.storage.files.blocks import identity
 from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, Hole, hole_of
 from hammer2_cluster.storage.files.replicas import Copies, Layout, Replicas, leading
@@ -80,14 +80,6 @@ def base_after_reading(layout: Layout, last_piece: bytes) -> bytes:
     return digest.finish()
 
 
-async def has_stamp(replicas: Replicas, file: Copies, base: object) -> bool:
-    """Return whether the base of a write is the stamp of a file, as far as that can be read."""
-    try:
-        return stamp_of(await replicas.layout(file)) == base
-    except DamagedError:
-        return False
-
-
 class Summary(NamedTuple):
     """The result of reading a file to its end."""
 
@@ -112,8 +104,6 @@ async def outline_of(replicas: Replicas, file: Copies) -> object:
     The key and the tid alone are not enough, because releases up to 0.7.0 use tids a second time after a restore.
     """
     inode = await replicas.inode(file)
-    found, gaps = await replicas.children(file)
-    if gaps:
-        raise DamagedError("a block table of the file is lost")
+    found = known(await replicas.children(file), "a block table of the file")
     blocks = [identity(leading(block)) for block in found.values()]
     return identity(leading(file)), inode if is_direct(inode) else InodeData.read(inode), blocks

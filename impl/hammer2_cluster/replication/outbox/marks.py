@@ -3,13 +3,16 @@
 Releases up to 0.5.0 take it for the tombstone of a snapshot, and leave it alone.
 """
 
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.storage.files.catalog import MARKS
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.filesystem import Filesystem
-from hammer2_cluster.storage.files.replicas import Copies, Replicas
+from hammer2_cluster.storage.files.replicas import UNNAMED, Copies, Replicas, leading
+from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chains import UUID_BYTES
 from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, OpFlag
@@ -56,6 +59,22 @@ class Mark(NamedTuple):
     """The id in the member's own mark, when a merge last found that it did not fit. That tree must be kept."""
 
 
+@dataclass(frozen=True, slots=True)
+class LostMark(Unknown):
+    """A mark that could not be read."""
+
+    entry: Entry | None = None
+    """None if the directory block that would list it could not be read."""
+
+    def error(self, node: int) -> DamagedError:
+        """Return the refusal of a merge, if this is the quorum's mark."""
+        entry = "that ls names" if self.entry is None else shown(UNNAMED + b"%x" % self.entry.key)
+        return DamagedError(
+            f"node {node}: the masters cannot read which of its writes they have merged; run resync, and if that "
+            f"does not help, remove the entry {entry} from the masters; the writes then replace no file"
+        )
+
+
 def _name_of(node: int) -> bytes:
     return b"soft member %d" % node
 
@@ -65,10 +84,25 @@ def is_mark(key: int, inode: bytes | bytearray) -> bool:
     return key in MARKS and InodeData.read(inode).name == _name_of(MARKS.index(key))
 
 
-async def read_mark(replicas: Replicas, live: Copies, node: int) -> Mark | None:
-    """Return a node's mark in a live tree, or None. Merging again loses nothing, so a lost mark counts as none."""
+async def read_marks(
+    own: tuple[Replicas, Copies], quorum: tuple[Replicas, Copies], node: int
+) -> tuple[Mark | LostMark | None, Mark | LostMark | None]:
+    """Return a node's mark in its own live tree and in the quorum's. If they are one block, either copy will do."""
+    marks = await read_mark(*own, node), await read_mark(*quorum, node)
+    for lost, other, (replicas, live) in ((*marks, quorum), (*marks[::-1], own)):
+        if isinstance(lost, LostMark) and lost.entry is not None and isinstance(other, Mark):
+            file = await replicas.element(live, MARKS[node])
+            if isinstance(file, dict) and leading(file)._replace(data_off=lost.entry.data_off) == lost.entry:
+                return other, other
+    return marks
+
+
+async def read_mark(replicas: Replicas, live: Copies, node: int) -> Mark | LostMark | None:
+    """Return a node's mark in a live tree, or None if it has none."""
     key = MARKS[node]
-    file = (await replicas.children(live, key, key)).found.get(key)
+    file = await replicas.element(live, key)
+    if isinstance(file, Unknown):
+        return LostMark()
     if file is None:
         return None
     try:
@@ -78,7 +112,7 @@ async def read_mark(replicas: Replicas, live: Copies, node: int) -> Mark | None:
         inode = InodeData.read(block)
         names = b"".join([piece async for piece in replicas.pieces(file)]).split(b"\0")[:-1]
     except DamagedError:
-        return None
+        return LostMark(leading(file))
     pairs = [*zip(names[::2], names[1::2], strict=True)]
     conflicts = tuple(Conflict(name, copy or None) for name, copy in pairs if name)
     unread = tuple(Unread(*map(int, numbers.split())) for name, numbers in pairs if not name)

@@ -10,7 +10,7 @@ from typing import Final
 
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import DamagedError, FilesystemError, NoSpaceError, QuorumLostError
-from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.unknown import Unknown, known
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks.compaction import compact
 from hammer2_cluster.replication.outbox import writing
@@ -66,7 +66,7 @@ async def flushed_volume(device: Device, node: int) -> Volume:
 
 def mount_directly(volume: Volume, view: SoftView, access: ClusterFlag) -> DirectMount:
     """Mount a member's live tree with its own type. Raises StoreError unless ``resolve`` grants this access."""
-    if (root := view.inode_of(view.live)) is None:
+    if isinstance(root := view.inode_of(view.live), Unknown):
         raise DamagedError(f"node {view.node}: its root directory is damaged; replace the node")
     files = at_once(DirectMount.of(volume, dirhash(LABEL), root))
     at_once(files.require(access))
@@ -77,7 +77,7 @@ async def record_types(device: Device, node: int, types: Sequence[int]) -> None:
     """Give a node of a new store its type, and the marks of all soft members. Raises DeviceError, FilesystemError."""
     volume = await open_volume(device, node)
     view = SoftView(volume)
-    root = deref(view.inode_of(view.live))
+    root = known(view.inode_of(view.live), "the root directory")
     files = await DirectMount.of(volume, dirhash(LABEL), replace(root, pfs_type=PfsType.SOFT_MASTER))
     await files.set_root(replace(root, pfs_type=types[node]))
     for member, pfs_type in enumerate(types):
@@ -118,7 +118,7 @@ class Member(ABC):
     def _follow(self) -> None:
         """Let the node catch up if it can."""
 
-    def _committed_mark(self) -> Mark | None:
+    def _committed_mark(self) -> Mark | Unknown | None:
         """Return the member's mark in the last committed version, if the front end can read it without a commit."""
         return None
 
@@ -235,18 +235,21 @@ class Member(ABC):
         return [*merged.conflicts]
 
     def is_stray(self) -> bool:
-        """Return whether the node's own tree is known to hold merged writes that the quorum may have forgotten."""
+        """Return whether the node's own tree may hold merged writes that the quorum has forgotten."""
         committed = self._committed_mark()
         with suppress(BlankError), self._disk_errors():
-            return self._look(lambda volume: is_stray((view := SoftView(volume)).batches, view.mark, committed))
+            return (
+                self._look(lambda volume: is_stray((view := SoftView(volume)).batches, view.mark, committed))
+                is not False
+            )
         return False
 
     def _commit_batches(self, purpose: Purpose, pfs_type: int) -> Merged:
         committed = self._committed_mark()
         ids, was_open = self._seal(purpose)
-        if committed is not None and ids[-1:] == [committed.batch_id] and not committed.unread:
+        if isinstance(committed, Mark) and ids[-1:] == [committed.batch_id] and not committed.unread:
             return Merged(committed, committed.conflicts, committed.conflicts)
-        if committed is not None and purpose is Purpose.AUTOMATIC and committed.batch_id in ids[:-1]:
+        if isinstance(committed, Mark) and purpose is Purpose.AUTOMATIC and committed.batch_id in ids[:-1]:
             with suppress(FilesystemError):  # already now, because soft writes may cut every merge short
                 self._drop_merged(committed, is_untold=bool(committed.conflicts))
         last_id = next((batch_id for batch_id in reversed(ids) if batch_id != LOST_ID), None)
@@ -289,8 +292,9 @@ class Member(ABC):
         """Drop the batches that the node has followed. The last id stays while its conflicts or older batches do."""
         with self._mounting() as mount:
             volume, view = self._open(mount)
-            followed = view.batches[: droppable(view.ids, committed.batch_id, view.mark and view.mark.batch_id)]
-            unread = {part.batch_key for part in (*committed.unread, *(view.mark.unread if view.mark else ()))}
+            own = known(view.mark, f"the mark of node {self.node}")
+            followed = view.batches[: droppable(view.ids, committed.batch_id, own and own.batch_id)]
+            unread = {part.batch_key for part in (*committed.unread, *(own.unread if own else ()))}
             if batches := [batch for batch in followed if batch.key not in unread]:
                 is_last = len(followed) == covered(view.ids, committed.batch_id)
                 at_once(writing.drop(volume, batches, leaves_id=(is_untold and is_last) or batches != followed))
@@ -304,6 +308,7 @@ def _type_to_merge(volume: Volume, purpose: Purpose) -> int | None:
         return None
     if view.doubt and view.has_writes and purpose is not Purpose.LAST:
         raise DamagedError(f"node {view.node}: all its writes stay pending: {view.remedy}")
+    mark = view.mark  # also beside batches, so that damage is noticed before the node follows
     if view.has_writes or (view.batches and purpose is not Purpose.AUTOMATIC):
         return PfsType.SOFT_MASTER
-    return view.pfs_type if view.mark is None else None
+    return known(view.pfs_type, f"node {view.node}: its root directory") if mark is None else None

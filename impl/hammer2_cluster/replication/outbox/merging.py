@@ -8,25 +8,26 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.unknown import Unknown, known
 from hammer2_cluster.replication.outbox import restores
 from hammer2_cluster.replication.outbox.batches import (
     LOST_ID,
+    AfterLoss,
     Batch,
     SoftView,
     pieces_of,
 )
-from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, has_stamp, outline_of, summary_of
-from hammer2_cluster.replication.outbox.marks import Conflict, Mark, Unread, read_mark, write_mark
+from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, outline_of, stamp_of, summary_of
+from hammer2_cluster.replication.outbox.marks import Conflict, LostMark, Mark, Unread, read_marks, write_mark
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.filesystem import Filesystem, Flushed
 from hammer2_cluster.storage.files.replicas import Copies, leading
 from hammer2_cluster.storage.tree.inode_data import NAME_MAX, SUPERSEDED, WHITEOUT
 from hammer2_spec.replication.merging import Verdict, Write, covered, verdicts
-from hammer2_spec.vocabulary import DIRHASH_VISIBLE
+from hammer2_spec.vocabulary import DIRHASH_LOMASK, DIRHASH_VISIBLE
 
 MAX_UNTOLD: Final = 1000
 """The most conflicts of earlier automatic merges that a mark keeps."""
-_DAMAGED_AT_THE_QUORUM: Final = b"no writer has seen this"
 
 
 class _SoftWrite(NamedTuple):
@@ -39,6 +40,9 @@ class _SoftWrite(NamedTuple):
     """None if its content cannot be read."""
     size: int = 0
     hole_bytes: int = 0
+    after_loss: int = 0
+    is_lost: bool = False
+    """Whether it has had a content, and that is unknown."""
 
 
 class _Step(NamedTuple):
@@ -71,6 +75,8 @@ class _Plan(NamedTuple):
     """The writes that cannot be read, with their names."""
     waiting: dict[Unread, bytes]
     """The whole writes that are left out with them, because a file to replace may be the last copy of their content."""
+    uncompared: dict[Unread, bytes]
+    """The writes that are left out because the quorum cannot read its file of their name."""
 
 
 async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | None, pfs_type: int) -> Merged:
@@ -79,11 +85,15 @@ async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | 
     Raises DamagedError, NoSpaceError, UnavailableError.
     """
     async with filesystem.flushed() as version:
-        old_mark = await read_mark(version.replicas, version.live, source.node)
+        own_mark, old_mark = await read_marks(
+            (source.replicas, source.live), (version.replicas, version.live), source.node
+        )
+        if isinstance(old_mark, LostMark):
+            raise old_mark.error(source.node)
         merged = covered(source.ids, old_mark and old_mark.batch_id)
         sealed = source.batches[: max(merged, covered(source.ids, last_id))]
         batches = [batch for batch in source.unmerged(old_mark) if sealed and batch.key <= sealed[-1].key]
-        is_restored = restores.is_restored(source.batches, source.mark, old_mark)
+        is_restored, is_stray = _comparison(source, own_mark, old_mark)
         later = source.batches[len(sealed) :]
         writes = await _writes_by_name(source, batches)
         has_lost_batch = any(batch.id == LOST_ID for batch in later)
@@ -98,9 +108,10 @@ async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | 
     mark = old_mark or Mark(pfs_type)
     if batches:
         untold = mark.conflicts[-MAX_UNTOLD:] if merged else ()
-        mark = Mark(pfs_type, sealed[-1].id, (*untold, *plan.conflicts), (*plan.unread, *plan.waiting), mark.stray_id)
-    if restores.is_stray(source.batches, source.mark, old_mark):
-        mark = mark._replace(stray_id=deref(source.mark).batch_id)
+        left_out = *plan.unread, *plan.waiting, *plan.uncompared
+        mark = Mark(pfs_type, sealed[-1].id, (*untold, *plan.conflicts), left_out, mark.stray_id)
+    if is_stray and isinstance(own_mark, Mark):
+        mark = mark._replace(stray_id=own_mark.batch_id)
     if mark != old_mark:
         await write_mark(filesystem, source.node, mark)
     lost = {*plan.unread.values()}
@@ -108,42 +119,81 @@ async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | 
         names = {name for name, _, _ in source.writes_in(batch)}
         lost = lost | names if batch.id == LOST_ID else lost - names
     conflicts = mark.conflicts if sealed else ()
-    damage = _damage(source, lost, {*plan.waiting.values()})
+    damage = _damage(source, lost, {*plan.waiting.values()}) or _damage_at_quorum(source, {*plan.uncompared.values()})
     return Merged(mark, conflicts, plan.conflicts if batches else conflicts, damage, is_restored)
 
 
-def _damage(source: SoftView, lost: Collection[bytes], waiting: Collection[bytes]) -> str:
-    def listed(names: Collection[bytes]) -> str:
-        return ", ".join(map(shown, sorted(names)))
+def _comparison(source: SoftView, own: Mark | Unknown | None, quorum: Mark | None) -> tuple[bool, bool]:
+    """Return ``is_restored`` and ``is_stray``. Raises DamagedError if the merge depends on one that is unknown."""
+    is_restored = restores.is_restored(source.batches, own, quorum)
+    is_stray = restores.is_stray(source.batches, own, quorum)
+    if source.batches and (isinstance(is_restored, Unknown) or (is_restored and isinstance(is_stray, Unknown))):
+        remedy = "run resync" if isinstance(own, Unknown) else source.remedy
+        raise DamagedError(f"node {source.node}: it cannot read which of its writes are merged, so all stay; {remedy}")
+    return is_restored is True, is_stray is True
 
+
+def _listed(names: Collection[bytes]) -> str:
+    return ", ".join(map(shown, sorted(names)))
+
+
+def _damage_at_quorum(source: SoftView, names: Collection[bytes]) -> str:
+    if not names:
+        return ""
+    return (
+        f"node {source.node}: its writes to {_listed(names)} wait, because the masters cannot read those files; "
+        "run resync, and if that does not help, remove the files from the masters"
+    )
+
+
+def _damage(source: SoftView, lost: Collection[bytes], waiting: Collection[bytes]) -> str:
     outcome = "all other writes are merged"
     if waiting:
         outcome = (
-            f"so the writes that replace or remove {listed(waiting)} wait too; "
+            f"so the writes that replace or remove {_listed(waiting)} wait too; "
             "if the lost content came from those files, get it from the masters first"
         )
-    return f"node {source.node}: {listed(lost)} cannot be read, {outcome}; {source.remedy}" if lost else ""
+    return f"node {source.node}: {_listed(lost)} cannot be read, {outcome}; {source.remedy}" if lost else ""
 
 
 async def _writes_by_name(source: SoftView, batches: Sequence[Batch]) -> dict[bytes, list[_SoftWrite]]:
-    writes = defaultdict(list)
+    writes = defaultdict[bytes, list[_SoftWrite]](list)
     for batch in batches:
         for name, keys, file in source.writes_in(batch):
-            writes[name].append(await _read_write(source, batch.id, Unread(batch.key, *keys), file))
+            _follow(writes[name], await _read_write(source, batch.id, Unread(batch.key, *keys), file))
     return writes
 
 
-async def _read_write(source: SoftView, batch_id: bytes, place: Unread, file: Copies) -> _SoftWrite:
-    if (inode := source.inode_of(file)) is None:
-        return _SoftWrite(Write(UNREADABLE, UNREADABLE if file else place), batch_id, place)  # none replaces a table
+def _follow(writes: list[_SoftWrite], write: _SoftWrite) -> None:
+    """Add a write to those of its name. A writer who could not read the last one has decided about its loss."""
+    if write.after_loss & AfterLoss.GIVES_IT_UP and writes and writes[-1].is_lost:
+        writes.pop()
+    if write.after_loss & AfterLoss.CREATES and not writes:
+        write = write._replace(rule_input=write.rule_input._replace(base=None))
+    writes.append(write)
+
+
+async def _read_write(source: SoftView, batch_id: bytes, place: Unread, file: Copies | Unknown) -> _SoftWrite:
+    if isinstance(file, Unknown):
+        return _SoftWrite(Write(UNREADABLE, place), batch_id, place)  # no write replaces a table
+    if isinstance(inode := source.inode_of(file), Unknown):
+        return _SoftWrite(Write(UNREADABLE, place), batch_id, place, is_lost=True)
     base = None if inode.pfs_clid == NO_FILE else inode.pfs_clid
+    write = _SoftWrite(
+        Write(base, place if inode.pfs_fsid == NO_FILE else inode.pfs_fsid),
+        batch_id,
+        place,
+        after_loss=inode.pfs_subtype,
+    )
     if inode.type == WHITEOUT:
-        return _SoftWrite(Write(base, None), batch_id, place, file)
-    if inode.type != SUPERSEDED:
-        with suppress(DamagedError):
-            digest, hole_bytes = await summary_of(source.replicas, file)
-            return _SoftWrite(Write(base, digest), batch_id, place, file, inode.size, hole_bytes)
-    return _SoftWrite(Write(base, UNREADABLE if inode.pfs_fsid == NO_FILE else inode.pfs_fsid), batch_id, place)
+        return write._replace(rule_input=Write(base, None), file=file)
+    if inode.type == SUPERSEDED:
+        return write
+    try:
+        digest, hole_bytes = await summary_of(source.replicas, file)
+    except DamagedError:
+        return write._replace(is_lost=True)
+    return write._replace(rule_input=Write(base, digest), file=file, size=inode.size, hole_bytes=hole_bytes)
 
 
 async def _plan(
@@ -155,13 +205,18 @@ async def _plan(
     has_lost_batch: bool,
 ) -> _Plan:
     """Decide about each write, with at most one step for each name. Raises DamagedError."""
-    steps, conflicts, unread, waiting = plan = _Plan({}, [], {}, {})
+    steps, conflicts, unread, waiting, uncompared = plan = _Plan({}, [], {}, {}, {})
     decisions = []
     for name, writes in sorted(writes_by_name.items()):
         file = await _find(version, name)
-        present = None if file is None else await _digest_of(version, source, file, is_restored=is_restored)
-        if file is not None and present != _DAMAGED_AT_THE_QUORUM:
-            await _replace_stamps(writes, version, file, deref(present))
+        present = None
+        try:
+            if file is not None:
+                present = await _digest_of(version, source, file, is_restored=is_restored)
+                await _replace_stamps(writes, version, file, present)
+        except DamagedError:
+            uncompared.update((write.place, name) for write in writes)
+            continue
         while True:  # leaving a write out uncovers the one that it has replaced
             results = verdicts([write.rule_input for write in writes], present, is_restored=is_restored)
             needed = [
@@ -173,11 +228,9 @@ async def _plan(
             writes.remove(lost)
         decisions.append((name, None if file is None else leading(file).key, needed))
     for name, old_key, needed in decisions:
-        if (
-            (unread or has_lost_batch)
-            and old_key is not None
-            and any(verdict is Verdict.APPLY for _, verdict in needed)
-        ):
+        # A conflict waits too, because the write that it builds on may be among the lost ones.
+        is_only_added = all(verdict is Verdict.APPLY and old_key is None for _, verdict in needed)
+        if (unread or has_lost_batch) and not is_only_added:
             waiting.update((write.place, name) for write in writes_by_name[name])
             continue
         for write, verdict in needed:
@@ -186,7 +239,7 @@ async def _plan(
             elif write.rule_input.content is None:
                 conflicts.append(Conflict(name, None))
             else:
-                copy = await _free_name(version, name, write.batch_id, steps.keys(), writes_by_name.keys())
+                copy = await _free_name(version, name, write, steps.keys(), writes_by_name.keys())
                 steps[copy] = _Step(copy, None, write)
                 conflicts.append(Conflict(name, copy))
     return plan
@@ -194,9 +247,12 @@ async def _plan(
 
 async def _replace_stamps(writes: list[_SoftWrite], version: Flushed, file: Copies, digest: bytes) -> None:
     """Give the digest of the quorum's file to the writes whose base is its stamp."""
+    if all(write.rule_input.base in (None, digest) for write in writes):
+        return
+    stamp = stamp_of(await version.replicas.layout(file))
     for position, write in enumerate(writes):
         base, content = write.rule_input
-        if base not in (None, digest) and await has_stamp(version.replicas, file, base):
+        if base == stamp:
             writes[position] = write._replace(rule_input=Write(digest, content))
 
 
@@ -204,8 +260,8 @@ async def _unrecorded_removals(version: Flushed, source: SoftView, batch: Batch)
     """Return the removals of a release up to 0.5.0. It kept no record of the removed content, so none is applied."""
     if not batch.followed_tid:
         return []
-    own_files = (await source.replicas.children(batch.root, DIRHASH_VISIBLE)).found
-    files = (await version.replicas.children(version.live, DIRHASH_VISIBLE)).found
+    own_files = known(await source.replicas.children(batch.root, DIRHASH_VISIBLE), f"node {source.node}: its directory")
+    files = known(await version.replicas.children(version.live, DIRHASH_VISIBLE), "the directory of the masters")
     removed = (file for key, file in files.items() if key not in own_files)
     return [
         Conflict(await version.replicas.name(file), None)
@@ -222,21 +278,22 @@ async def _find(version: Flushed, name: bytes) -> Copies | None:
 
 
 async def _digest_of(version: Flushed, source: SoftView, file: Copies, *, is_restored: bool) -> bytes:
-    """Return the digest of the quorum's file. It is downloaded only if the member has no copy of it."""
+    """Return the digest of the quorum's file. It is downloaded only if the member has no copy of it.
+
+    Raises DamagedError.
+    """
     key = leading(file).key
-    if not is_restored and (own := (await source.replicas.children(source.live, key, key)).found.get(key)):
+    if not is_restored and isinstance(own := await source.replicas.element(source.live, key), dict):
         with suppress(DamagedError):
             if await outline_of(source.replicas, own) == await outline_of(version.replicas, file):
                 return (await summary_of(source.replicas, own)).digest
-    try:
-        return (await summary_of(version.replicas, file)).digest
-    except DamagedError:
-        return _DAMAGED_AT_THE_QUORUM
+    return (await summary_of(version.replicas, file)).digest
 
 
-async def _free_name(version: Flushed, name: bytes, batch_id: bytes, *taken: Collection[bytes]) -> bytes:
+async def _free_name(version: Flushed, name: bytes, write: _SoftWrite, *taken: Collection[bytes]) -> bytes:
     """Return NAME.conflict-ID, which neither the quorum nor this merge uses. A long name loses its end."""
-    attempt = 0
+    batch_id = write.batch_id
+    attempt = write.place.first & DIRHASH_LOMASK  # a batch can have many writes to one name
     while True:
         suffix = b".conflict-" + blake2b(b"%d %s" % (attempt, name), key=batch_id, digest_size=4).hexdigest().encode()
         copy = _shortened(name, NAME_MAX - len(suffix)) + suffix

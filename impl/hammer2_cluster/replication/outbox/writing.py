@@ -10,20 +10,23 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError, NoSpaceError, NotFoundError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.outbox.batches import (
     FIRST_BATCH,
     LOST_ID,
+    AfterLoss,
     Batch,
     SoftView,
+    lost_outbox,
     read_batches,
     reader_of,
 )
-from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, Digest, has_stamp
+from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, Digest, stamp_of
 from hammer2_cluster.replication.outbox.direct import DirectMount
-from hammer2_cluster.replication.outbox.marks import NO_BATCH
+from hammer2_cluster.replication.outbox.marks import NO_BATCH, Mark
 from hammer2_cluster.replication.outbox.memory import Seen
 from hammer2_cluster.replication.session.sessions import Unwritten
 from hammer2_cluster.storage.device.device import DeviceError
@@ -31,7 +34,7 @@ from hammer2_cluster.storage.files.blocks import Gap
 from hammer2_cluster.storage.files.directory import with_name
 from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, must_fit, radix_for, room_on
 from hammer2_cluster.storage.files.pfs import LABEL
-from hammer2_cluster.storage.files.replicas import UNNAMED, Copies, leading
+from hammer2_cluster.storage.files.replicas import UNNAMED, Copies, leading, readable_part
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.chains import UUID_BYTES, dirhash
 from hammer2_cluster.storage.tree.inode_data import DIRECTORY, REGULAR_FILE, SUPERSEDED, WHITEOUT, FileId, InodeData
@@ -39,7 +42,16 @@ from hammer2_cluster.storage.tree.lookup import stored
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_spec.replication.merging import base_of
-from hammer2_spec.vocabulary import EMBEDDED_BYTES, INODE_BYTES, BrefFlag, BrefType, OpFlag, PfsSubtype, PfsType
+from hammer2_spec.vocabulary import (
+    DIRHASH_LOMASK,
+    EMBEDDED_BYTES,
+    INODE_BYTES,
+    BrefFlag,
+    BrefType,
+    OpFlag,
+    PfsSubtype,
+    PfsType,
+)
 
 
 class NewFile(NamedTuple):
@@ -58,8 +70,8 @@ def _space_for(data_bytes: int) -> int:
 
 
 def _space_of(view: SoftView, file: Copies) -> int:
-    """Return the bytes that a stored write takes."""
-    blocks = at_once(view.replicas.children(file)).found.values()
+    """Return the bytes that a stored write takes at least."""
+    blocks = readable_part(at_once(view.replicas.children(file))).values()
     return _space_for(0) + sum(leading(block).length for block in blocks)
 
 
@@ -101,7 +113,8 @@ async def detach_live_tree_writes(volume: Volume) -> bool:
     Call it before anything replaces that tree. The two roots share all blocks. Raises DeviceError, UnavailableError.
     """
     replicas = reader_of(volume)
-    batches = await read_batches(replicas, volume)
+    if isinstance(batches := await read_batches(replicas, volume), Unknown):
+        raise lost_outbox(volume)
     if not batches or (live := batches[-1]).key != dirhash(LABEL):
         return False
     inode = root_of(live)
@@ -112,7 +125,8 @@ async def detach_live_tree_writes(volume: Volume) -> bool:
 async def rewrite_corrected_roots(volume: Volume, view: SoftView) -> None:
     """Store the roots in which the reader has undone a flipped bit, so that they can change. Raises DeviceError."""
     for batch in view.batches if volume.has_bad_check_code else ():
-        if (content := await view.replicas.content(batch.root)) and (await volume.read(leading(batch.root)))[1]:
+        content = await view.replicas.content(batch.root)
+        if isinstance(content, bytes) and (await volume.read(leading(batch.root)))[1]:
             await volume.device.write(leading(batch.root).offset, content)
 
 
@@ -132,9 +146,66 @@ def _tid_for(volume: Volume) -> int:
 
 
 def _new_batch(view: SoftView, batch_id: bytes) -> Batch:
-    previous = view.ids[-1] if view.batches else view.mark and view.mark.batch_id
+    previous = None
+    if view.batches:
+        previous = view.ids[-1]
+    elif isinstance(view.mark, Mark):
+        previous = view.mark.batch_id
     parent = None if previous == LOST_ID else previous
     return Batch(_next_key(view.batches), {}, batch_id, is_sealed=False, space=0, parent=parent, began_at=view.tid)
+
+
+class _Predecessor(NamedTuple):
+    """A pending write that a new one takes the place of."""
+
+    batch: Batch
+    file: Copies
+    inode: InodeData | None
+    """None if the writer has not seen it, so that it passes no base on."""
+
+
+class _Succession(NamedTuple):
+    """How a new write follows what the member has under its name."""
+
+    base: bytes
+    replaced: _Predecessor | None = None
+    after_loss: int = 0
+    follows_a_write: bool = False
+
+
+def _succession(view: SoftView, name: bytes, base: bytes) -> _Succession:
+    """Find the pending write that a new one replaces. Another writer's stays, and so does one that is unknown."""
+    if (newest := next(view.writes_to(name), None)) is None:
+        shown = view.digest_shown(name)
+        # A digest also fits the same content in other blocks, and every release can merge it.
+        return _Succession(shown if shown not in (base, UNREADABLE) and _shows_stamp(view, name, base) else base)
+    batch, file = newest
+    inode = view.inode_of(file)
+    if isinstance(file, Unknown) or isinstance(inode, Unknown):
+        after_loss = 0 if isinstance(file, Unknown) else AfterLoss.GIVES_IT_UP
+        if view.digest_shown(name) == NO_FILE:
+            after_loss |= AfterLoss.CREATES
+        return _Succession(base, None, after_loss, follows_a_write=True)
+    if base == view.digest_of(file, inode) != UNREADABLE:
+        return _Succession(base, _Predecessor(batch, file, inode), follows_a_write=True)
+    if inode.type == SUPERSEDED:  # its successor was given up, and it has no content
+        return _Succession(base, _Predecessor(batch, file, None), follows_a_write=True)
+    return _Succession(
+        base, None, AfterLoss.GIVES_IT_UP if view.hash_of(file) == UNREADABLE else 0, follows_a_write=True
+    )
+
+
+def _place(view: SoftView, name: bytes, replaced: _Predecessor | None, batch_id: bytes) -> tuple[Batch, int]:
+    """Return the batch and the key of a new write, which is behind all others to its name."""
+    if (batch := view.open_batch) is not None:
+        if replaced is not None and replaced.batch == batch:
+            return batch, leading(replaced.file).key
+        last = next(view.newest_first(batch, name), None)
+        if last is None:
+            return batch, dirhash(name)
+        if not isinstance(last, Unknown) and last.key < dirhash(name) | DIRHASH_LOMASK:
+            return batch, last.key + 1
+    return _new_batch(view, batch_id), dirhash(name)
 
 
 def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, batch_id: bytes, seen: Seen) -> int:
@@ -142,46 +213,36 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
 
     Raises NoSpaceError, DeviceError, UnavailableError, Unwritten, or an error of the content.
     """
-    holder, replaced = next(view.writes_to(name), (None, None))
-    old_inode = view.inode_of(replaced or {})
-    shown = view.digest_of(name)
-    base = base_of(name, seen, NO_FILE)
-    if shown not in (base, UNREADABLE) and _shows_stamp(view, name, base):
-        base = shown  # a digest also fits the same content in other blocks, and every release can merge it
-    if holder is not None and old_inode is None and shown == NO_FILE:
-        base = NO_FILE  # the write that created the file is lost
+    view.require_no_merged_write()
+    base, replaced, after_loss, follows_a_write = _succession(view, name, base_of(name, seen, NO_FILE))
+    batch, key = _place(view, name, replaced, batch_id)
+    is_in_place = replaced is not None and replaced.batch == batch
+    if replaced is not None and replaced.inode is not None and is_in_place:
+        base, after_loss = replaced.inode.pfs_clid, replaced.inode.pfs_subtype
     elif file is None and base == NO_FILE:
         base = UNREADABLE  # the writer has not seen the file, so the merge must report that it stays
-    if old_inode is not None and base != shown:
-        if old_inode.type != SUPERSEDED and view.hash_of(deref(replaced)) != UNREADABLE:
-            replaced = None  # another writer's, so both are merged
-        old_inode = None  # one that nobody can read gives up its place, but does not pass its base on
-    batch = view.open_batch
-    if batch is None or (batch == holder and replaced is None):
-        batch = _new_batch(view, batch_id)
-    if batch == holder and old_inode is not None:
-        base = old_inode.pfs_clid
     content = file or NewFile([], 0)
     space = _space_for(content.size - content.hole_bytes)
-    freed = 0 if replaced is None else _space_of(view, replaced)
-    takes_back = file is None and holder is not None
-    if not takes_back:  # that must always be possible, because the write may block the merge
+    freed = 0 if replaced is None else _space_of(view, replaced.file)
+    if file is not None or not follows_a_write:  # a write may block the merge, so it can always be taken back
         _require_space(volume, space, sum(batch.space for batch in view.pending) + space - freed, freed)
 
     async def store() -> bytes:
-        total = space + max(0, batch.space - (freed if batch == holder else 0))
+        total = space + max(0, batch.space - (freed if is_in_place else 0))
         root = root_of(batch._replace(id=batch_id, space=total))
         await _add_root(volume, batch.key, root, tid=0)
         files = await DirectMount.of(volume, batch.key, root)
-        if replaced is not None and batch == holder:
-            await files.replace_entry(leading(replaced).key)  # a put would have to read the inode, which may be damaged
-        elif replaced is not None and holder is not None:
-            smaller = holder._replace(space=max(1, holder.space - freed))
-            await _replace_entries(volume, smaller, {leading(replaced).key: old_inode and _superseded(old_inode, base)})
+        if is_in_place:
+            await files.replace_entry(key)
+        elif replaced is not None:
+            smaller = replaced.batch._replace(space=max(1, replaced.batch.space - freed))
+            remains = replaced.inode and _superseded(replaced.inode, base)
+            await _replace_entries(volume, smaller, {leading(replaced.file).key: remains})
         digest = Digest()
+        files.put_at(key)
         await files.put(name, digest.passing(content.pieces), content.size, content.hole_bytes)
         written = NO_FILE if file is None else digest.finish()
-        await files.annotate(name, WHITEOUT if file is None else REGULAR_FILE, base, written)
+        await files.annotate(name, WHITEOUT if file is None else REGULAR_FILE, base, written, after_loss)
         await files.set_root(root)
         await files.write_blocks(tid)
         await _sync(volume)
@@ -193,8 +254,9 @@ def write(volume: Volume, view: SoftView, name: bytes, file: NewFile | None, bat
 
 
 def _shows_stamp(view: SoftView, name: bytes, base: bytes) -> bool:
+    """If that is unknown, the stamp stays the base, and the merge compares it."""
     with suppress(NotFoundError, DamagedError):
-        return at_once(has_stamp(view.replicas, view.find(name), base))
+        return stamp_of(at_once(view.replicas.layout(view.find(name)))) == base
     return False
 
 
@@ -210,8 +272,10 @@ def free_writes_of_parentless_batches(volume: Volume, view: SoftView) -> None:
     next_bases: dict[bytes, bytes] = {}
     for batch in reversed(view.batches) if any(batch.parent is None for batch in view.batches[:-1]) else ():
         entries = {}
-        for name, _, file in view.writes_in(batch):
-            if (inode := view.inode_of(file)) is not None:
+        for name, _, file in reversed([*view.writes_in(batch)]):
+            if isinstance(file, Unknown) or isinstance(inode := view.inode_of(file), Unknown):
+                next_bases.clear()  # it may be a write to any name
+            else:
                 if inode.size and name in next_bases and next_bases[name] == view.hash_of(file):
                     entries[leading(file).key] = _superseded(inode, next_bases[name])
                 next_bases[name] = inode.pfs_clid
@@ -235,16 +299,20 @@ def give_up(volume: Volume, view: SoftView, name: bytes, new_id: Callable[[], by
     """
 
     async def remove(batch: Batch, first: int, last: int) -> None:
-        if await view.replicas.content(batch.root) is None:
+        if (
+            (first, last) in batch.ranges
+            and first != last
+            and isinstance(await view.replicas.content(batch.root), Unknown)
+        ):
             await _empty(volume, batch._replace(id=new_id()) if batch.id == LOST_ID else batch)
         else:
             async with tree_diff.inode_at(deref(volume.super_root), (batch.key,)) as item:
-                await tree_diff.prune(stored(item), [Gap(first, last, view.node, 0)])
+                await tree_diff.prune(stored(item), [Gap(first, last, view.node, 0)], keeps_unreadable=True)
         await _sync(volume)
 
     for batch in view.pending if name.startswith(UNNAMED) else ():
         for entry_name, keys, file in view.writes_in(batch):
-            if entry_name == name and view.inode_of(file) is None:
+            if entry_name == name and isinstance(view.inode_of(file), Unknown):
                 at_once(remove(batch, *keys))
                 return True
     return False

@@ -13,7 +13,7 @@ from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.disks.tree_diff import Path
 from hammer2_cluster.storage.device.device import ReadError
 from hammer2_cluster.storage.files.blocks import super_root_entry
-from hammer2_cluster.storage.files.replicas import Replicas
+from hammer2_cluster.storage.files.replicas import Replicas, readable_part
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.inode_data import DIRECTORY, TABLE_AT, InodeData
@@ -77,12 +77,12 @@ async def take_up(root: StoredChain) -> None:
 
 
 async def is_outdated(volume: Volume, root_key: int) -> bool:
-    """Return whether a flushed volume has a checkpoint that no pass can use, and that only takes up space.
+    """Return whether a flushed volume is known to have a checkpoint that no pass can use, and that only takes up space.
 
     A repair leaves one if it is cut short, and the damage is then rewritten in place.
     """
     node = volume.hmp
-    roots, _ = await Replicas.of({node: volume}).children({node: super_root_entry(volume)})
+    roots = readable_part(await Replicas.of({node: volume}).children({node: super_root_entry(volume)}))
     root = roots.get(root_key)
     saved = roots.get(root_key & ~DIRHASH_VISIBLE)
     return root is not None and saved is not None and saved[node].mirror_tid != root[node].mirror_tid

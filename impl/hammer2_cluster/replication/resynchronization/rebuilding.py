@@ -1,4 +1,4 @@
-"""Replace the whole tree of a node that has no space for the new version beside its old one.
+"""Replace the whole tree of a node that has no space for the new version beside its old one, or cannot read it.
 
 The node first gives up its version. It keeps its tid, its promise and its history, so the protocol sees no change. Its
 root then leads only to a table that can never be read. So, also after a crash, no reader takes the node for an empty
@@ -7,36 +7,43 @@ directory, and the next copy replaces that table like any damaged one.
 The chains in memory do not follow these changes, so the node must be mounted again after each.
 """
 
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable
 from functools import partial
 from operator import attrgetter
 from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.original.modifying import PFS_IDENTITY, TABLE
-from hammer2_cluster.replication.disks.tree_diff import content_of, entries_below
+from hammer2_cluster.replication.disks.tree_diff import entries_below
+from hammer2_cluster.replication.outbox.batches import LAST_KEY
+from hammer2_cluster.replication.outbox.member import flushed_volume
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
 from hammer2_cluster.replication.resynchronization.snapshot_copy import AtTarget, SnapshotCopy
-from hammer2_cluster.storage.files.blocks import super_root_entry
-from hammer2_cluster.storage.files.replicas import Replicas
+from hammer2_cluster.storage.device.device import ReadError
+from hammer2_cluster.storage.files.blocks import Gap, super_root_entry
+from hammer2_cluster.storage.files.replicas import Incomplete, Replicas, at_key, gaps_in, readable_part
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK, Entry, offset_of, pack
 from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.check_codes import check_code
 from hammer2_cluster.storage.tree.content import Content
-from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_cluster.storage.tree.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.storage.tree.insertion import KEY_SPACE_BITS
 from hammer2_cluster.storage.tree.layout import MIN_RADIX, UNIT_BYTES
-from hammer2_cluster.storage.tree.volume import Volume, entries_in, table_of
+from hammer2_cluster.storage.tree.volume import Volume, content_of, entries_in, references_in, table_of
 from hammer2_spec.vocabulary import (
     BLOCKREF_BYTES,
     DIRHASH_VISIBLE,
     EMBEDDED_BYTES,
     INODE_BYTES,
     SET_COUNT,
+    BrefFlag,
     BrefType,
     Check,
     OpFlag,
+    PfsType,
     enc_check,
 )
 
@@ -56,16 +63,16 @@ async def roots_on(volume: Volume) -> list[Entry]:
     return await entries_below(partial(content_of, volume), top.type, await content_of(volume, top))
 
 
-async def references_in(volume: Volume, entries: Iterable[Entry], poll: Callable[[], None] = lambda: None) -> list[int]:
-    """Return the data_off in these entries, and in each table below them. Raises ReadError."""
-    found = list(entries)
-    seen = set()
-    for entry in found:  # the list grows during the loop
-        if entry.type != BrefType.DATA and entry.check != GIVEN_UP_CHECK and entry.data_off not in seen:
-            poll()
-            seen.add(entry.data_off)
-            found += entries_in(entry.type, await content_of(volume, entry))
-    return [entry.data_off for entry in found]
+async def tid_if_unmountable(steps: NodeSteps) -> int | None:
+    """Return the target's tid if it cannot read its root or its super-root. Raises BadVolumeError, DeviceError."""
+    node = steps.target
+    volume = await flushed_volume(deref(steps.failures.devices[node]), node)
+    replicas = Replicas.of({node: volume})
+    roots = await replicas.roots({node: super_root_entry(volume)}, 0)
+    if isinstance(roots, Incomplete):
+        return volume.header.mirror_tid
+    root = roots.get(dirhash(steps.failures.label))
+    return volume.header.mirror_tid if root and isinstance(await replicas.content(root), Unknown) else None
 
 
 async def give_up_version(steps: NodeSteps, poll: Callable[[], None]) -> None:
@@ -94,7 +101,7 @@ class _NewTree(SnapshotCopy):
     ) -> None:
         super().__init__(replicas, volume, at_target, steps.chains.content)
         self._steps: Final = steps
-        self._live_key: Final = steps.root.bref.key
+        self._live_key: Final = dirhash(steps.failures.label)
         self._spare_units: Final[list[int]] = []
         """Extents of the smallest size that are allocated, and free for this tree."""
         self._super_root: Entry | None = None
@@ -112,9 +119,18 @@ class _NewTree(SnapshotCopy):
         block = bytes(content)
         return await self._write((entry, block), entry._replace(check=check_code(entry.methods, block)), block)
 
+    async def _own_inode(self, entry: Entry, blank: InodeData) -> bytearray:
+        """Return one of the target's roots. Under ``Content.ANY_TREE``, a blank one replaces one that is unknown."""
+        try:
+            return bytearray(await self._at_target(partial(content_of, self._volume, entry)))
+        except ReadError:
+            if self._content is Content.FILES:
+                raise
+        return _block_of(blank)
+
     async def _stage_super_root(self, entries: list[Entry]) -> None:
         top = super_root_entry(self._volume)
-        content = bytearray(await self._at_target(partial(content_of, self._volume, top)))
+        content = await self._own_inode(top, InodeData(type=DIRECTORY, pfs_type=PfsType.SUPROOT))
         content[TABLE] = (await self._table(entries, SET_COUNT)).ljust(EMBEDDED_BYTES, b"\0")
         self._super_root = await self._stage(top, content)
 
@@ -131,10 +147,20 @@ class _Emptying(_NewTree):
 
     async def run(self, poll: Callable[[], None], *, gathers: bool) -> None:
         volume = self._volume
-        roots = await roots_on(volume)
-        root = next((root for root in roots if root.key == self._live_key), None)
-        if root is None:  # the disk was replaced meanwhile
+        top = super_root_entry(volume)
+        elements = await self._replicas.roots({volume.hmp: top}, 0)
+        if any(map(self._may_hide_what_stays, gaps_in(elements))):
+            raise ReadError(f"{volume.name}: its super-root cannot be read")
+        if (live := at_key(elements, self._live_key)) is None:  # the disk was replaced meanwhile
             return
+        roots = [copies[volume.hmp] for copies in readable_part(elements).values()]
+        blank = self._steps.failures.blank_root(volume)
+        if isinstance(live, Unknown):
+            root = top._replace(key=self._live_key, flags=BrefFlag.PFSROOT, mirror_tid=volume.header.mirror_tid)
+            content = _block_of(blank)
+        else:
+            root = live[volume.hmp]
+            content = (await self._own_inode(root, blank))[:INODE_BYTES]
         place = root.data_off  # its content does not matter, and a full disk has space only for the two roots
         if gathers:
             first = offset_of(volume.allocate(_REMAINS_RADIX))
@@ -142,7 +168,6 @@ class _Emptying(_NewTree):
             self._spare_units.extend(spare)
         methods = enc_check(Check.ISCSI32)
         table = Entry(BrefType.INDIRECT, methods, 0, KEY_SPACE_BITS, 0, 0, 0, root.mirror_tid, 0, place, GIVEN_UP_CHECK)
-        content = bytearray((await content_of(volume, root))[:INODE_BYTES])
         inode = InodeData.read(content)
         inode.op_flags &= ~OpFlag.DIRECTDATA
         inode.write(content)
@@ -150,6 +175,10 @@ class _Emptying(_NewTree):
         await self._stage_super_root(_by_key([*filter(self._stays, roots), await self._stage(root, content)]))
         await self._adopt(poll)
         await flush.sync_beside(volume)
+
+    def _may_hide_what_stays(self, gap: Gap) -> bool:
+        may_have_writes = self._steps.failures.may_be_a_soft_master(self._steps.target)
+        return self._content is Content.FILES or (may_have_writes and gap.first <= LAST_KEY)
 
 
 class ExactCopy(_NewTree):
@@ -185,9 +214,9 @@ class ExactCopy(_NewTree):
 
     async def _read(self, entry: Entry) -> bytearray:
         block = await self._replicas.read(self._source, entry)
-        if not block.is_good:
+        if isinstance(block, Unknown):
             raise Interrupted(f"node {self._source} has a damaged block")
-        return bytearray(block.data)
+        return bytearray(block)
 
     async def _copy_roots(self, entries: list[Entry], own: list[Entry]) -> list[Entry]:
         """Copy a table of the super-root, with the target's own elements in place of the source's."""
@@ -229,6 +258,12 @@ class ExactCopy(_NewTree):
         """Let the target's next header lead to the copy. Raises ReadError."""
         await self._adopt()
         self._steps.root.bref.mirror_tid = self._tid  # no flush will tell the root in memory
+
+
+def _block_of(inode: InodeData) -> bytearray:
+    content = bytearray(INODE_BYTES)
+    inode.write(content)
+    return content
 
 
 def _by_key(entries: list[Entry]) -> list[Entry]:

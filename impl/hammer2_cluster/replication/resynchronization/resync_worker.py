@@ -115,6 +115,8 @@ class SynchronizationThread:
                 has_lost_a_node = self._failures.departures > departures
                 self.trouble = str(error)
                 failures_in_a_row = 0 if has_freed_space or has_lost_a_node else failures_in_a_row + 1
+                if failures_in_a_row >= ATTEMPTS and await self._give_up_unreadable_version():
+                    failures_in_a_row = 0
                 if failures_in_a_row >= ATTEMPTS:
                     if self._resync.unfit_write is not None:
                         self._failures.copy_does_not_fit(self._target, self._resync.unfit_write)
@@ -124,6 +126,16 @@ class SynchronizationThread:
                     with self._on.at_most(self._rest):
                         await self._on.wait(self._has_news, f"another chance for node {self._target}")
                     self.has_given_up = False
+
+    async def _give_up_unreadable_version(self) -> bool:
+        """Give the node new roots if it cannot read its own, and the others can do without. Return whether it has."""
+        reclaimer = self._resync.reclaimer
+        with suppress(DeviceError, BadVolumeError, UnavailableError):
+            if await reclaimer.may_give_up_unreadable_version() and self._may_go_on():
+                self._failures.disconnected(self._target, Cause.READ)
+                await reclaimer.give_up_version(check_deadline)
+                return True
+        return False
 
     def _stop_work(self) -> None:
         self.is_at_work = False

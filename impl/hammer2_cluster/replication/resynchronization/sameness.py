@@ -17,6 +17,7 @@ from collections.abc import Hashable
 from hashlib import blake2b
 from typing import Final
 
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.original.modifying import TABLE
 from hammer2_cluster.storage.files.blocks import file_id, identity
 from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
@@ -26,9 +27,9 @@ from hammer2_cluster.storage.tree.inode_data import DIRECTORY, FileId, InodeData
 from hammer2_spec.vocabulary import BrefType
 
 
-def place_of_data(content: Content, inode: Entry, block: bytes | None) -> FileId | None:
+def place_of_data(content: Content, inode: Entry, block: bytes | Unknown) -> FileId | None:
     """Return the place of the data blocks below an inode, or None if it is unknown."""
-    if content is Content.ANY_TREE or block is None or InodeData.read(block).type == DIRECTORY:
+    if content is Content.ANY_TREE or isinstance(block, Unknown) or InodeData.read(block).type == DIRECTORY:
         return None
     return file_id(inode.key, inode.mirror_tid, block)
 
@@ -47,20 +48,30 @@ class Names:
         self._digests: Final[dict[tuple[int, Entry], bytes]] = {}
 
     async def of(self, copies: Copies, file: FileId | None = None) -> Hashable:
-        """Return the name of an element. file: the place of a data block."""
+        """Return the name of an element. One that cannot be read equals no other.
+
+        file: the place of a data block.
+        """
         if self._content is Content.FILES:  # there is one directory, so the key of an inode is its path
             return file, identity(leading(copies))
-        return await self._digest(*next(iter(copies.items())))
+        digest = await self._digest(copies)
+        return object() if isinstance(digest, Unknown) else digest
 
-    async def _digest(self, node: int, entry: Entry) -> bytes:
-        if (node, entry) not in self._digests:
-            block = await self._replicas.read(node, entry)
-            data = bytearray(block.data)
-            below: list[object] = []
-            if block.is_good and entry.type == BrefType.INODE and not is_direct(data):
+    async def _digest(self, copies: Copies) -> bytes | Unknown:
+        _, entry = place = next(iter(copies.items()))
+        if place not in self._digests:
+            if isinstance(block := await self._replicas.content(copies), Unknown):
+                return block
+            data = bytearray(block)
+            below = []
+            if entry.type == BrefType.INODE and not is_direct(data):
                 del data[TABLE]
-                children, gaps = await self._replicas.children({node: entry})
-                below = [gaps, *[await self._digest(node, child[node]) for child in children.values()]]
-            fields = entry._replace(data_off=0, check=NO_CHECK), block.is_good, below
-            self._digests[node, entry] = blake2b(repr(fields).encode() + data).digest()
-        return self._digests[node, entry]
+                if isinstance(children := await self._replicas.children(copies), Unknown):
+                    return children
+                for child in children.values():
+                    if isinstance(digest := await self._digest(child), Unknown):
+                        return digest
+                    below.append(digest)
+            fields = entry._replace(data_off=0, check=NO_CHECK), below
+            self._digests[place] = blake2b(repr(fields).encode() + data).digest()
+        return self._digests[place]

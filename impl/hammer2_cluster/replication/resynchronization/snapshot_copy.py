@@ -11,12 +11,17 @@ from typing import Any, Final
 
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.original.modifying import INODE_PFS_TYPE
 from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.resynchronization.sameness import Names, place_of_data
 from hammer2_cluster.storage.files.blocks import identity
-from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
+from hammer2_cluster.storage.files.replicas import (
+    Copies,
+    Replicas,
+    leading,
+)
 from hammer2_cluster.storage.tree.blockref import Entry, pack
 from hammer2_cluster.storage.tree.check_codes import check_code
 from hammer2_cluster.storage.tree.content import Content
@@ -61,8 +66,8 @@ class SnapshotCopy:
         """The newest tid that an element of those can have."""
         self.obsolete: Final[list[int]] = []
         """The keys of PFSs to remove."""
-        self.is_incomplete = False
-        """Whether some block had no good copy."""
+        self.losses = 0
+        """The number of blocks that had no good copy."""
         self.has_renewed_tables = False
         """Whether the live tables have their final tids. The pass must then not replace them: they may be shared."""
         self.copied = 0
@@ -71,11 +76,12 @@ class SnapshotCopy:
     async def share(self, entry: Entry, file: FileId | None = None) -> bool:
         """Offer the intact parts of a subtree on the target for sharing, and return whether all of it is intact."""
         if entry.data_off not in self._intact:
-            data, is_intact = await self._replicas.read(self._volume.hmp, entry)
+            data = await self._replicas.read(self._volume.hmp, entry)
+            is_intact = isinstance(data, bytes)
             name = await self._names.of({self._volume.hmp: entry}, file)
-            if is_intact and entry.type == BrefType.INODE:
+            if entry.type == BrefType.INODE:
                 file = place_of_data(self._content, entry, data)
-            children = entries_in(entry.type, data) if is_intact else []
+            children = entries_in(entry.type, data) if isinstance(data, bytes) else []
             for child in children:
                 is_intact &= await self.share(child, file)
             self._intact[entry.data_off] = is_intact
@@ -98,28 +104,31 @@ class SnapshotCopy:
         if len(elements) > 1:
             self._tables.setdefault(elements[0], []).append(table)
 
-    async def stage(self, root: Copies, pfs_type: int | None = None) -> None:
+    async def stage(self, root: Copies, pfs_type: int | None = None, *, is_held: bool = False) -> None:
         """Write the blocks of a snapshot that the target lacks. Raises DamagedError if its directory is lost.
 
         pfs_type: the type of the target's copy, if it is not that of the source's.
+        is_held: whether the target has the snapshot, so that the copy only repairs it.
         """
         self._in_snapshot.clear()
-        if (content := await self._block(root, None)) is None:
-            self.is_incomplete = True
+        losses = self.losses
+        if isinstance(content := await self._block(root, None), Unknown):
+            self.losses += 1
             raise DamagedError("a snapshot's directory is damaged on every node present")
+        if is_held and self.losses > losses:
+            return  # the target's own blocks may be readable later, and a placeholder never is
         data = bytearray(content)
         if pfs_type is not None:
             data[INODE_PFS_TYPE] = pfs_type
         self._roots.append((leading(root), bytes(data)))
 
-    async def _block(self, copies: Copies, file: FileId | None) -> bytes | None:
+    async def _block(self, copies: Copies, file: FileId | None) -> bytes | Unknown:
         """Stage everything below an element, and return its block with the target's table."""
         content = await self._replicas.content(copies, file)
-        if content is None or leading(copies).type != BrefType.INODE or is_direct(content):
+        if isinstance(content, Unknown) or leading(copies).type != BrefType.INODE or is_direct(content):
             return content
-        children, gaps = await self._replicas.children(copies)
-        if gaps:
-            return None
+        if isinstance(children := await self._replicas.children(copies), Unknown):
+            return children
         file = place_of_data(self._content, leading(copies), content)
         entries = [await self._element(child, file) for child in children.values()]
         table = await self._table(self._in_shared_tables(entries), SET_COUNT)
@@ -144,8 +153,8 @@ class SnapshotCopy:
     async def _new_element(self, name: Hashable, copies: Copies, file: FileId | None) -> Entry:
         entry = leading(copies)
         content = await self._block(copies, file)
-        if content is None:
-            self.is_incomplete = True
+        if isinstance(content, Unknown):
+            self.losses += 1
             return await self._write((name, None), *await tree_diff.placeholder(self._replicas, copies))
         if moved := await self._under_another_name(entry, content):
             return moved
@@ -162,7 +171,7 @@ class SnapshotCopy:
         if candidate is None or candidate.data_off in self._in_snapshot:
             return None
         block = await self._replicas.read(self._volume.hmp, candidate)
-        return entry._replace(data_off=candidate.data_off) if block.is_good and block.data == content else None
+        return entry._replace(data_off=candidate.data_off) if block == content else None
 
     def _in_shared_tables(self, elements: list[Entry]) -> list[Entry]:
         """Replace runs of sorted elements by the target's largest tables that have exactly those in their ranges."""

@@ -15,7 +15,15 @@ from hammer2_cluster.storage.device.device import ReadError
 from hammer2_cluster.storage.files.catalog import Catalog, Snapshot, read_catalog
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.kept import snapshots_for
-from hammer2_cluster.storage.files.replicas import Copies, leading, with_lenders
+from hammer2_cluster.storage.files.replicas import (
+    Copies,
+    Elements,
+    Incomplete,
+    gaps_in,
+    leading,
+    readable_part,
+    with_lenders,
+)
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chain import StoredChain
@@ -29,11 +37,10 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
     is_a_store = steps.chains.content is Content.FILES
     target = steps.target
     sources.outage = ""  # the copy of the live tree has got past any earlier one
-    sources.failed_reads.clear()
     roots = await sources.pin_all()
-    live = with_lenders(live, roots.get(leading(live).key, {}))
+    live = with_lenders(live, readable_part(roots).get(leading(live).key, {}))
     copy = SnapshotCopy(sources.replicas(), steps.root.volume, steps.at_target, steps.chains.content)
-    catalog = await _catalog_of(steps, sources, live, roots)
+    catalog = await read_catalog(sources.replicas(), live, roots) if is_a_store else _snapshots_of(steps, live, roots)
     if sources.committed_tid or not is_a_store:
         copy.obsolete.extend(key for key, copies in catalog.obsolete.items() if target in copies)
 
@@ -44,7 +51,7 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
     if wanted:
         flushed = await steps.at_target(partial(_flush_below, steps, sources, leading(live).mirror_tid))
         copy.has_renewed_tables = True
-        held = {key: copies[target] for key, copies in roots.items() if target in copies}
+        held = {key: copies[target] for key, copies in readable_part(roots).items() if target in copies}
         if not is_a_store:
             unchanged = [held.pop(key) for key in catalog.snapshots if key not in catalog.obsolete]
             copy.share_on_demand(unchanged, steps.root.bref.mirror_tid)
@@ -53,42 +60,56 @@ async def stage_snapshots(steps: NodeSteps, sources: Sources, reclaimer: Reclaim
     for snapshot in wanted:
         with suppress(DamagedError):  # the loss stays local: the catalog goes on naming the snapshot
             if is_a_store:
-                await copy.stage(with_lenders(snapshot.copies, live), steps.pmp.pfs_types[target])
+                await copy.stage(
+                    with_lenders(snapshot.copies, live), steps.pmp.pfs_types[target], is_held=_is_held(target, snapshot)
+                )
             else:
                 await copy.stage(snapshot.copies)
 
-    if sources.failed_reads[sources.primary] and not is_a_store:  # no catalog names the snapshots that would be lost
-        raise Interrupted(f"the snapshots of node {sources.primary} cannot be read")
+    if copy.losses and not is_a_store:  # no catalog names the snapshots that would be lost
+        raise Interrupted("no node present can read a block of a snapshot")
     missing = [snapshot for snapshot in catalog.snapshots.values() if not snapshot.copies]
-    if copy.is_incomplete or missing:
+    if copy.losses or missing or catalog.unknown:
         sources.require_no_outage()
     if missing and steps.control.state.nodes[target].blank and not sources.include_a_majority():
         raise Interrupted(f"no node present has the snapshot {shown(missing[0].label)}; reconnect the masters")
     return copy
 
 
-async def _catalog_of(steps: NodeSteps, sources: Sources, live: Copies, roots: dict[int, Copies]) -> Catalog:
-    """Return the snapshots of the copied version. Without the store's records, the primary source has exactly those."""
-    if steps.chains.content is Content.FILES:
-        return await read_catalog(sources.replicas(), live, roots)
+def _snapshots_of(steps: NodeSteps, live: Copies, roots: Elements | Incomplete) -> Catalog:
+    """Return the snapshots of the copied version, without the store's records. Raises Interrupted.
+
+    Each node with that version has exactly its snapshots, and any node with the same snapshot can supply its blocks.
+    """
+    target = steps.target
+    unlisted = {gap.node for gap in gaps_in(roots)}
+    if target in unlisted:
+        raise Interrupted(f"node {target} cannot read its super-root")
+    holders = [node for node, root in live.items() if root.mirror_tid == leading(live).mirror_tid]
+    if (witness := next((node for node in holders if node not in unlisted), None)) is None:
+        raise Interrupted("no node with the last version can read its super-root")
     catalog = Catalog({}, {}, set(), set())
-    for key in sorted(roots.keys() - {leading(live).key}):
-        wanted = {node: root for node, root in roots[key].items() if node == sources.primary}
-        present = {node: root for node, root in roots[key].items() if node == steps.target}
-        if wanted and present and is_same_snapshot(leading(wanted), leading(present)):
-            wanted |= present
-        else:
-            catalog.obsolete[key] = present
-        if wanted:
+    for key, copies in sorted(readable_part(roots).items()):
+        if key == leading(live).key:
+            continue
+        wanted = {}
+        if witness in copies:
+            wanted = {witness: copies[witness]}
+            wanted |= {node: root for node, root in copies.items() if is_same_snapshot(copies[witness], root)}
             catalog.snapshots[key] = Snapshot(b"%#x" % key, wanted)
+        if target not in wanted:
+            catalog.obsolete[key] = {target: copies[target]} if target in copies else {}
     return catalog
+
+
+def _is_held(node: int, snapshot: Snapshot) -> bool:
+    return node in snapshot.copies and snapshot.copies[node].mirror_tid == leading(snapshot.copies).mirror_tid
 
 
 async def _is_needed(steps: NodeSteps, snapshot: Snapshot, copy: SnapshotCopy) -> bool:
     """Return whether the target lacks a snapshot that a source has, or holds it damaged."""
-    present = snapshot.copies.get(steps.target)
-    if present is not None and present.mirror_tid == leading(snapshot.copies).mirror_tid:
-        return steps.target in steps.failures.unreadable and not await copy.share(present)
+    if _is_held(steps.target, snapshot):
+        return steps.target in steps.failures.unreadable and not await copy.share(snapshot.copies[steps.target])
     return bool(snapshot.copies)
 
 

@@ -1,6 +1,5 @@
 """The nodes from which one pass of a resync reads."""
 
-from collections import Counter
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from functools import partial
@@ -12,10 +11,10 @@ from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps, Restart, RestartPass
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.storage.device.device import DeviceError, DisconnectedError, ReadError
-from hammer2_cluster.storage.files.blocks import Block
+from hammer2_cluster.storage.files.blocks import Block, Unreadable, block_of
 from hammer2_cluster.storage.files.directory import with_name
 from hammer2_cluster.storage.files.lenders import Disk, Lenders
-from hammer2_cluster.storage.files.replicas import Copies, Replicas
+from hammer2_cluster.storage.files.replicas import Elements, Incomplete, Replicas, readable_part
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.layout import UNIT_BYTES
@@ -49,7 +48,7 @@ class Sources:
         self._unpinned: Final[dict[int, Volume]] = {}
         """The nodes that take no writes, and so cannot stay mounted. They are read as of their disks."""
         self._disks: Final[dict[int, Disk]] = {}
-        self._lenders: Final = Lenders(self._read_quietly, self._disks.copy, self.receipt_of)
+        self._lenders: Final = Lenders(self.read_quietly, self._disks.copy, self.receipt_of, steps.chains.content)
         """Its first use comes after ``pin_all``, because until then an unreadable block ends the pass."""
         self.is_released = False
         self.root: tuple[Entry, bytes] | None = None
@@ -65,8 +64,6 @@ class Sources:
         self.has_snapshots = False
         self.outage = ""
         """The last I/O error. Unlike a wrong check code it may pass, so it is no reason to give up a block."""
-        self.failed_reads: Final[Counter[int]] = Counter()
-        """By node."""
 
     def pin(self, volume: Volume) -> None:
         """Keep a node's flushed trees readable until the pass ends. Runs at the node."""
@@ -81,7 +78,7 @@ class Sources:
         if self.is_released:
             volume.pins.pop(self._steps, None)
 
-    async def pin_all(self) -> dict[int, Copies]:
+    async def pin_all(self) -> Elements | Incomplete:
         """Add every mounted node to the sources, the target included, and return their PFS roots."""
         for node in range(len(self._steps.chains.volumes)):
             if node in self._unpinned:
@@ -94,7 +91,8 @@ class Sources:
         super_roots = {node: disk.super_root for node, disk in self._disks.items()}
         first = DIRHASH_VISIBLE if self._steps.chains.content is Content.FILES else 0
         roots = await self.replicas().roots(super_roots, first)
-        return {key: copies for key, copies in roots.items() if self._steps.copies(key)}
+        copied = {key: copies for key, copies in readable_part(roots).items() if self._steps.copies(key)}
+        return Incomplete(copied, roots.gaps) if isinstance(roots, Incomplete) else copied
 
     async def add_unwritable(self) -> None:
         """Add the nodes whose writes fail. Such a node may have the only good copy of a block."""
@@ -112,6 +110,11 @@ class Sources:
     async def _in_time[Result](self, call: Coroutine[Any, None, Result]) -> Result:
         on = self._steps.on
         return await within(on.clock, deref(on.longest_step), call)
+
+    async def pin_primary(self) -> Volume:
+        """Pin the primary source outside a pass, and return its volume. Raises UnavailableError."""
+        await self._at_source(self.primary, partial(self._pin_settled, self.primary))
+        return self._volumes[self.primary]
 
     async def _pin_settled(self, node: int) -> None:
         volume = self._steps.failures.root(node).volume
@@ -147,6 +150,8 @@ class Sources:
     def require_all(self) -> None:
         """Raise Interrupted unless a block may be given up. A node that was left out could outvote this version."""
         self.require_no_outage()
+        if self._steps.chains.content is Content.ANY_TREE:  # only the store can report a loss, and let a user end it
+            raise Interrupted("no node present can read a block of the last version")
         if not (self.committed_tid or self._steps.failures.has_asked_all):
             raise Interrupted("a block is damaged, and not all nodes were asked")
 
@@ -159,9 +164,8 @@ class Sources:
     async def _read(self, path: Path, node: int, entry: Entry) -> Block:
         """Read a block of the element at a path. A source that cannot is queued for repair (L1388-1393)."""
         steps = self._steps
-        block = await self._read_quietly(node, entry)
-        if not block.is_good:
-            self.failed_reads[node] += 1
+        block = await self.read_quietly(node, entry)
+        if isinstance(block, Unreadable):
             # A repair queues no other: two nodes that have lost the same block would take turns for ever.
             if node != steps.target and steps.target not in steps.failures.unreadable:
                 steps.failures.cannot_be_read(node, path[:-1])
@@ -169,7 +173,7 @@ class Sources:
                 raise RestartPass(Restart.UNREADABLE)
         return block
 
-    async def _read_quietly(self, node: int, entry: Entry) -> Block:
+    async def read_quietly(self, node: int, entry: Entry) -> Block:
         """Read a block, and queue no repair."""
         if node in self._unpinned:
             return await self._read_unpinned(self._unpinned[node], entry)
@@ -182,10 +186,10 @@ class Sources:
             header = (await self._in_time(generations(volume.device))).current(NOTHING_CONFIRMED)
         except (BadVolumeError, DeviceError, TooLate) as failure:
             self.outage = with_name(volume.name, failure)
-            return Block(b"", False)
+            return Unreadable()
         if header != volume.header:
             raise RestartPass(Restart.SECONDARY_FAILED)
-        return Block(bytes(data), not error)
+        return block_of(data, error)
 
     async def receipt_of(self, node: int) -> int:
         """Return the tid on a source's receipt, or 0."""
@@ -206,8 +210,8 @@ class Sources:
             raise
         except ReadError as failure:
             self.outage = with_name(volume.name, failure)
-            return Block(b"", False)
-        return Block(bytes(data), not error)
+            return Unreadable()
+        return block_of(data, error)
 
     async def _at_source[Result](self, node: int, step: Callable[[], Awaitable[Result]]) -> Result:
         """Run a step at a source. If a secondary source fails, the next pass leaves it out."""

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from hammer2_cluster.core.unknown import UNKNOWN, Unknown
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.disks.tree_diff import Found, Path
 from hammer2_cluster.replication.failure.failures import overlap
@@ -15,10 +16,10 @@ from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.storage.files.blocks import Gap
 from hammer2_cluster.storage.files.catalog import RECORDS
 from hammer2_cluster.storage.files.changes import changes_since
-from hammer2_cluster.storage.files.replicas import Copies, leading, without_outvoted
+from hammer2_cluster.storage.files.replicas import Copies, Elements, gaps_in, leading, readable_part, without_outvoted
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import FileId
-from hammer2_spec.vocabulary import KEY_MAX, SET_COUNT, BrefType
+from hammer2_spec.vocabulary import SET_COUNT, BrefType
 
 _SAMPLE_STEP: Final = 16
 
@@ -87,11 +88,12 @@ class TreeCopy:
         """Make all below the target's root equal to the sources', and return their root. Raises Interrupted."""
         steps = self._steps
         replicas = self._sources.replicas()
-        wanted, gaps = await replicas.assemble(directory, 0, KEY_MAX)
+        files = await replicas.children(directory)
+        wanted, gaps = readable_part(files), gaps_in(files)
         if any(RECORDS[0] <= key <= RECORDS[1] for key in wanted):
             self._sources.has_snapshots = True
-        self._old = OldVersion(steps, wanted)
-        if (root := await replicas.content(directory)) is None:
+        self._old = OldVersion(steps, files)
+        if isinstance(root := await replicas.content(directory), Unknown):
             raise Interrupted("the root directory is damaged on every node that has its last change")
         if steps.target in steps.failures.soft_types:
             await self._require_space(directory)
@@ -100,11 +102,11 @@ class TreeCopy:
             await self._give_up_gap(gap)
         if steps.chains.content is Content.FILES:
             await self._old.keep_given_up_files()
-        present = None if gaps else await self._elements_at(())
-        if present is None:
+        present = UNKNOWN if gaps else await self._elements_at(())
+        if isinstance(present, Unknown):
             await steps.at_target(partial(tree_diff.prune, steps.root, gaps))
             present = await self._elements_at(())
-        if present is None:
+        if isinstance(present, Unknown):
             raise Interrupted(f"node {steps.target} cannot read its directory")
         await self._copy_elements((), None, wanted, present)
         for gap in gaps:
@@ -128,20 +130,17 @@ class TreeCopy:
         if not await self._old.has_lost(gap):
             await self._old.keep()
 
-    async def _copy_below(self, path: Path, inode: Copies) -> bool:
-        """Make the target's elements below an inode equal to the sources'. Return False if a table is lost."""
-        replicas = self._sources.replicas(path)
-        wanted, gaps = await replicas.children(inode)
-        if gaps:
-            self._sources.require_no_outage()
-            return False
+    async def _copy_below(self, path: Path, inode: Copies, wanted: Elements) -> bool:
+        """Make the target's elements below an inode equal to the sources'. Return False if the inode is lost."""
         present = await self._elements_at(path)
-        if present is None:
+        if isinstance(present, Unknown):
             await self._steps.at_target(partial(tree_diff.remove, self._steps.root, path[:-1], path[-1]))
-            await self._copy_one(path[:-1], None, inode, None)
-        block = await replicas.content(inode) if wanted else None
+            if not await self._copy_one(path[:-1], None, inode, None):
+                return False
+            present = {}
+        block = await self._sources.replicas(path).content(inode) if wanted else UNKNOWN
         file = place_of_data(self._steps.chains.content, leading(inode), block)
-        await self._copy_elements(path, file, wanted, present or {})
+        await self._copy_elements(path, file, wanted, present)
         return True
 
     async def _copy_elements(
@@ -168,14 +167,14 @@ class TreeCopy:
             if entry.key in wanted:
                 await tree_diff.link(root, path, entry)
 
-    async def _elements_at(self, path: Path) -> dict[int, Found] | None:
-        """Return the target's elements directly below an inode by key, or None if some are unreadable."""
+    async def _elements_at(self, path: Path) -> dict[int, Found] | Unknown:
+        """Return the target's elements directly below an inode by key."""
         found: dict[int, Found] = {}
         first = 0
         while True:
             batch = await self._steps.at_target(partial(tree_diff.elements_at, self._steps.root, path, first))
-            if batch is None:
-                return None
+            if isinstance(batch, Unknown):
+                return batch
             found |= batch
             if len(batch) < tree_diff.MAX_AT_ONCE:
                 return found
@@ -195,11 +194,15 @@ class TreeCopy:
         if not is_current and (own := await self._old.claim(file, entry, content)):
             await self._steps.at_target(partial(tree_diff.link, root, path, own))
             return
-        is_intact = is_current and await self._is_intact(path, copies)
-        is_copied = is_intact or await self._copy_one(path, file, copies, found)
-        if is_copied and (entry.type != BrefType.INODE or await self._copy_below(own_path, copies)):
-            await self._steps.at_target(partial(tree_diff.stamp, root, own_path, entry.mirror_tid))
-        elif is_copied or not is_current:  # a damaged block is worth more than a placeholder
+        below = await self._sources.replicas(own_path).children(copies) if entry.type == BrefType.INODE else {}
+        if isinstance(below, Unknown):
+            self._sources.require_no_outage()
+        elif (is_current and await self._is_intact(path, copies)) or await self._copy_one(path, file, copies, found):
+            if entry.type != BrefType.INODE or await self._copy_below(own_path, copies, below):
+                await self._steps.at_target(partial(tree_diff.stamp, root, own_path, entry.mirror_tid))
+                return
+            is_current = False
+        if not is_current:  # the target's own block may be readable later, and a placeholder never is
             await self._mark_lost(path, copies)
 
     async def _is_intact(self, path: Path, copies: Copies) -> bool:
@@ -212,7 +215,7 @@ class TreeCopy:
             return True
         read = self._sources.replicas((*path, entry.key)).read
         blocks = {node: await read(node, copy) for node, copy in copies.items()}
-        return without_outvoted(blocks)[steps.target].is_good
+        return isinstance(without_outvoted(blocks)[steps.target], bytes)
 
     def _is_doubtful(self, path: Path) -> bool:
         """Return whether the target had a read error at, above or below a path."""
@@ -223,7 +226,7 @@ class TreeCopy:
         """Copy one element without those below it. Return False if no source has a good copy."""
         entry = leading(copies)
         content = await self._sources.replicas((*path, entry.key)).content(copies, file)
-        if content is None:
+        if isinstance(content, Unknown):
             self._sources.require_no_outage()
             return False
         if self._has_space and self._schedule.is_due:

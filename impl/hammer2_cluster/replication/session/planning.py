@@ -12,10 +12,10 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core.deadline import check_deadline
 from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.replication.session.session_context import SessionContext
-from hammer2_cluster.storage.files.blocks import Block, super_root_entry
+from hammer2_cluster.storage.files.blocks import Block, Unreadable, super_root_entry
 from hammer2_cluster.storage.files.changes import Changes, changes_since
 from hammer2_cluster.storage.files.lenders import Disk, Lenders
-from hammer2_cluster.storage.files.replicas import Replicas
+from hammer2_cluster.storage.files.replicas import Incomplete, Replicas, readable_part
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.content import Content
@@ -127,9 +127,10 @@ class Planner:
     ) -> Changes:
         """Assemble the part of version ``tid`` that was written after ``since``, from the blocks of some nodes."""
         super_roots = {node: disk.super_root for node, disk in self._disks(nodes).items()}
-        live = (await replicas.roots(super_roots)).get(self._key, {})
-        if all(root.mirror_tid != tid for root in live.values()):  # another session has replaced it
-            return Changes()
+        roots = await replicas.roots(super_roots)
+        live = readable_part(roots).get(self._key, {})
+        if all(root.mirror_tid != tid for root in live.values()):  # another session has replaced it, or it is unknown
+            return Changes(is_whole=not isinstance(roots, Incomplete))
         directory = dict(sorted(live.items(), key=lambda item: item[1].mirror_tid != tid))
         return await changes_since(replicas, directory, since, reads_data=reads_data)
 
@@ -143,7 +144,7 @@ class Planner:
 
         async def may_free_space(volume: Volume) -> bool:
             snapshots_and_checkpoint = await Replicas.of({node: volume}).children({node: super_root_entry(volume)})
-            return len(snapshots_and_checkpoint.found) > 1
+            return isinstance(snapshots_and_checkpoint, Incomplete) or len(snapshots_and_checkpoint) > 1
 
         return await self._at(node, may_free_space)
 
@@ -156,14 +157,15 @@ class Planner:
         async def read(node: int, entry: Entry) -> Block:
             with suppress(QuorumLostError):
                 return await self._at(node, lambda volume: Replicas.of({node: volume}).read(node, entry))
-            return Block(b"", False)
+            return Unreadable()
 
         async def receipt_of(node: int) -> int:
             with suppress(QuorumLostError):
                 return await self._at(node, committed_tid)
             return 0
 
-        return Replicas(read, Lenders(read, partial(self._disks, nodes), receipt_of))
+        content = self._context.failures.root(nodes[0]).volume.content
+        return Replicas(read, Lenders(read, partial(self._disks, nodes), receipt_of, content))
 
     async def _at[Result](self, node: int, step: Callable[[Volume], Awaitable[Result]]) -> Result:
         """Run a step on a node's volume. Raises QuorumLostError if the node does not answer."""

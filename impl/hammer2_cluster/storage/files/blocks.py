@@ -4,14 +4,16 @@ A check code detects damage, and never proves that two blocks are equal: all pag
 same one. ``resynchronization.sameness`` says where a key and a tid name an element.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chain import table_in
 from hammer2_cluster.storage.tree.inode_data import NO_ORIGIN, FileId, InodeData
 from hammer2_cluster.storage.tree.volume import Volume, table_of
-from hammer2_spec.vocabulary import BrefType
+from hammer2_spec.vocabulary import BrefType, Error
 
 UNDER_WAY: Final = 1 << 63
 """Set in the mirror_tid of an element that a resync has copied in part. No version has such a tid."""
@@ -19,25 +21,28 @@ _UNDER_WAY_WITHOUT_TID: Final = 2**64 - 1
 """The mark in the checkpoints of releases up to 0.5.0. The table of such an inode may hold blocks of two files."""
 
 
-class Block(NamedTuple):
-    """The result of reading one copy."""
+@dataclass(frozen=True, slots=True)
+class Unreadable(Unknown):
+    """A block whose read has failed, or which has a wrong check code."""
 
-    data: bytes
-    is_good: bool
+    remains: bytes = b""
+    """The wrong bytes, if any. They are good only for a guess that something else confirms."""
 
 
+Block = bytes | Unreadable
+"""The result of reading one copy."""
 Read = Callable[[int, Entry], Awaitable[Block]]
 """Fetches a block from a node."""
 
 
-async def read_twice(read: Read, node: int, entry: Entry) -> Block:
-    """Return a good block, or the result of a second attempt.
+def block_of(data: bytes | bytearray, error: Error) -> Block:
+    """Return the result of ``Volume.read`` as a block."""
+    return Unreadable(bytes(data)) if error else bytes(data)
 
-    This is for a block that may have no other copy, and whose loss has lasting effects. One transient error must not
-    have those.
-    """
-    block = await read(node, entry)
-    return block if block.is_good else await read(node, entry)
+
+def remains_of(block: Block) -> bytes:
+    """Return the bytes that were read, even if they are wrong."""
+    return block.remains if isinstance(block, Unreadable) else block
 
 
 class Gap(NamedTuple):
@@ -89,15 +94,28 @@ async def below(read: Read, node: int, inode: Entry, first: int, last: int) -> B
         if start <= first and last <= end:
             changed_at = min(changed_at, table.mirror_tid)
         block = await read(node, table)
-        if not block.is_good:
+        if isinstance(block, Unreadable):
             gaps.append(Gap(start, end, node, table.mirror_tid))
             continue
-        for entry in table_of(table.type, block.data).between(first, last):
+        for entry in table_of(table.type, block).between(first, last):
             if entry.type == BrefType.INDIRECT:
                 tables.append(entry)
             else:
                 elements.append(entry)
     return Below(elements, gaps, changed_at)
+
+
+async def descending(read: Read, node: int, table: Entry, first: int, last: int) -> AsyncIterator[Entry | Unreadable]:
+    """Yield the elements of ``below`` from the last key down, and each unreadable table. Read only as far as asked."""
+    if isinstance(block := await read(node, table), Unreadable):
+        yield block
+        return
+    for entry in reversed([*table_of(table.type, block).between(first, last)]):
+        if entry.type == BrefType.INDIRECT:
+            async for element in descending(read, node, entry, first, last):
+                yield element
+        else:
+            yield entry
 
 
 def common_gaps(gaps: list[Gap], others: list[Gap]) -> list[Gap]:

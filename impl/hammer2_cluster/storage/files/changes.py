@@ -3,7 +3,8 @@
 from collections import Counter
 from dataclasses import dataclass, field
 
-from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
+from hammer2_cluster.storage.files.blocks import Unreadable
+from hammer2_cluster.storage.files.replicas import Copies, Incomplete, Replicas, leading, readable_part
 from hammer2_spec.vocabulary import BrefType
 
 
@@ -26,17 +27,17 @@ async def changes_since(replicas: Replicas, directory: Copies, tid: int, *, read
     changes = Changes()
 
     async def visit(inode: Copies) -> None:
-        found, gaps = await replicas.children(inode)
+        elements = await replicas.children(inode)
         file = await replicas.id_of(inode)
-        changes.is_whole &= not gaps
-        for copies in found.values():
+        changes.is_whole &= not isinstance(elements, Incomplete)
+        for copies in readable_part(elements).values():
             entry = leading(copies)
             if entry.mirror_tid <= tid:
                 continue
             changes.sizes[entry.mirror_tid] += entry.length
             if entry.type == BrefType.INODE:
                 await visit(copies)
-            elif reads_data and await replicas.content(copies, file) is None:
+            elif reads_data and isinstance(await replicas.content(copies, file), Unreadable):
                 changes.is_whole = False
 
     await visit(directory)

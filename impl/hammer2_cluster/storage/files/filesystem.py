@@ -8,7 +8,14 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
-from hammer2_cluster.core.errors import ExistsError, FilesystemError, NoSpaceError, NotFoundError, QuorumLostError
+from hammer2_cluster.core.errors import (
+    DamagedError,
+    ExistsError,
+    FilesystemError,
+    NoSpaceError,
+    NotFoundError,
+    QuorumLostError,
+)
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.locking import unlock
 from hammer2_cluster.original.lookups import lookup, lookup_done, next  # noqa: A004 - the original's name
@@ -18,7 +25,7 @@ from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import delete, rename
 from hammer2_cluster.storage.device.device import ReadError, WriteError
 from hammer2_cluster.storage.files import catalog, file_data
-from hammer2_cluster.storage.files.blocks import Block, super_root_entry
+from hammer2_cluster.storage.files.blocks import Block, Unreadable, super_root_entry
 from hammer2_cluster.storage.files.directory import (
     about,
     check,
@@ -37,7 +44,7 @@ from hammer2_cluster.storage.files.directory import (
     wrong_with,
 )
 from hammer2_cluster.storage.files.pfs import assemble
-from hammer2_cluster.storage.files.replicas import Copies, Replicas
+from hammer2_cluster.storage.files.replicas import Copies, Elements, Incomplete, Replicas, gaps_in, readable_part
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import StoredChains, dirhash, own
@@ -74,7 +81,15 @@ class Flushed(NamedTuple):
 
     replicas: Replicas
     live: Copies
-    roots: dict[int, Copies]
+    roots: Elements | Incomplete
+
+
+class _Top(NamedTuple):
+    """One member's answer to the question for its flushed version."""
+
+    super_root: Entry
+    tid: int
+    is_dirty: bool
 
 
 class Filesystem:
@@ -348,7 +363,7 @@ class Filesystem:
         async with self._own_write():
             known = await self.read_catalog()
             key = dirhash(label)
-            if key == dirhash(self.label) or key in known.snapshots or key in known.foreign:
+            if key in (dirhash(self.label), *known.snapshots, *known.foreign) or known.key_of(label) is not None:
                 raise ExistsError(f"the label {shown(label)} is taken; delete that snapshot or choose another label")
             if len(known.snapshots) + len(known.deleted) >= MAX_SNAPSHOTS:
                 raise NoSpaceError(f"there are {MAX_SNAPSHOTS} snapshots, the most there can be; delete one")
@@ -390,7 +405,8 @@ class Filesystem:
 
             async def drop_copies(root: StoredChain) -> bytes:
                 for key in sorted({*keys} - known.snapshots.keys()):
-                    await catalog.drop_copy(root, key)
+                    if not known.is_unknown(key):
+                        await catalog.drop_copy(root, key)
                 return catalog.DELETED
 
             await self._change_copies(drop_copies, "free the space of deleted snapshots")
@@ -417,9 +433,10 @@ class Filesystem:
         root = self._root
         tables: dict[tuple[int, Entry], Block] = {}
 
-        async def tops(slot: int) -> tuple[Entry, bool]:
+        async def tops(slot: int) -> _Top:
             chain = self._stored(deref(root.array[slot].chain))
-            return super_root_entry(chain.volume), bool(chain.flags & CHAIN_FLUSH_MASK) and not chain.volume.failed
+            is_dirty = bool(chain.flags & CHAIN_FLUSH_MASK) and not chain.volume.failed
+            return _Top(super_root_entry(chain.volume), chain.bref.mirror_tid, is_dirty)
 
         async def read(node: int, entry: Entry) -> Block:
             async def at_node(slot: int) -> Block:
@@ -429,18 +446,21 @@ class Filesystem:
             if (node, entry) in tables:
                 return tables[node, entry]
             blocks = [block async for _, block in on.ask(root, at_node, slots=[node])]
-            if blocks and (entry.type == BrefType.INDIRECT or entry.flags & BrefFlag.PFSROOT):
-                tables[node, entry] = blocks[0]  # every lookup passes through them
-            return blocks[0] if blocks else Block(b"", False)
+            block = blocks[0] if blocks else Unreadable()
+            if isinstance(block, bytes) and (entry.type == BrefType.INDIRECT or entry.flags & BrefFlag.PFSROOT):
+                tables[node, entry] = block  # every lookup passes through them
+            return block
 
         answers = {slot: answer async for slot, answer in on.ask(root, tops, until=on.quorum_of(root))}
-        if any(is_dirty for _, is_dirty in answers.values()):
+        if any(top.is_dirty for top in answers.values()):
             raise FilesystemError("a snapshot is created or deleted in a write of its own")
         replicas = Replicas(read)
-        roots = await replicas.roots({slot: top for slot, (top, _) in sorted(answers.items())})
-        live = sorted(roots.get(dirhash(self.label), {}).items(), key=lambda item: -item[1].mirror_tid)
+        roots = await replicas.roots({slot: top.super_root for slot, top in sorted(answers.items())})
+        live = sorted(readable_part(roots).get(dirhash(self.label), {}).items(), key=lambda item: -item[1].mirror_tid)
         if not live:
             raise QuorumLostError(wrong_with(root))
+        if any(answers[gap.node].tid > live[0][1].mirror_tid for gap in gaps_in(roots)):
+            raise DamagedError("no node with the last version can read its super-root")
         yield Flushed(replicas, dict(live), roots)
         if any(root.array[slot].chain is None for slot in answers):
             raise QuorumLostError("a node went away while the last version was read")

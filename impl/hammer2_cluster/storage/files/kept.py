@@ -11,10 +11,11 @@ from hashlib import blake2b
 from typing import Final
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.storage.files.blocks import identity
 from hammer2_cluster.storage.files.catalog import GIVEN_UP, Catalog, Snapshot, soft_members
-from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading
+from hammer2_cluster.storage.files.replicas import Copies, Elements, Incomplete, Replicas, at_key, leading
 from hammer2_cluster.storage.files.view import Listing, View
 from hammer2_cluster.storage.tree.chains import UUID_BYTES
 from hammer2_cluster.storage.tree.inode_data import InodeData
@@ -24,9 +25,10 @@ PREFIX: Final = b"recovered-"
 """Followed by the tid of the kept version, this is the snapshot's label."""
 
 
-def has_given_up_entries(files: Mapping[int, Copies], tid: int) -> bool:
-    """Return whether lost entries were removed from a directory after the version with this tid."""
-    return GIVEN_UP in files and leading(files[GIVEN_UP]).mirror_tid > tid
+def may_have_given_up_entries(files: Elements | Incomplete, tid: int) -> bool:
+    """Return whether lost entries may have been removed from a directory after the version with this tid."""
+    record = at_key(files, GIVEN_UP)
+    return isinstance(record, Unknown) or (record is not None and leading(record).mirror_tid > tid)
 
 
 def changed_files(old: Mapping[int, Copies], new: Mapping[int, Copies]) -> dict[int, Copies]:
@@ -38,19 +40,20 @@ def changed_files(old: Mapping[int, Copies], new: Mapping[int, Copies]) -> dict[
     }
 
 
-async def has_whole_file(replicas: Replicas, entries: Iterable[Copies]) -> bool:
-    """Return whether one of these entries is a file that can be read."""
-    for entry in entries:
-        if leading(entry).key & DIRHASH_VISIBLE and await replicas.is_whole(entry):
-            return True
-    return False
+def may_have_file(entries: Iterable[Copies]) -> bool:
+    """Return whether one of these entries is a file. One that cannot be read now may be readable later."""
+    return any(leading(entry).key & DIRHASH_VISIBLE for entry in entries)
 
 
 async def snapshots_for(node: int, replicas: Replicas, live: Copies, catalog: Catalog) -> list[Snapshot]:
-    """Return the snapshots that a node should hold. A kept one that only soft members hold is theirs."""
+    """Return the snapshots that a node should hold. A kept one that only soft members may hold is theirs."""
     lacking = {key: snapshot for key, snapshot in _kept_in(catalog).items() if node not in snapshot.copies}
     soft_nodes = await soft_members(replicas, live) if lacking else set()
-    theirs = {key for key, snapshot in lacking.items() if snapshot.copies.keys() <= soft_nodes}
+    theirs = {
+        key
+        for key, snapshot in lacking.items()
+        if isinstance(soft_nodes, Unknown) or snapshot.copies.keys() <= soft_nodes
+    }
     return [snapshot for key, snapshot in catalog.snapshots.items() if key not in theirs]
 
 

@@ -3,10 +3,21 @@
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Final, NamedTuple
 
-from hammer2_cluster.storage.files.blocks import Gap, Read, below, common_gaps, file_id, identity, super_root_entry
+from hammer2_cluster.storage.files.blocks import (
+    Block,
+    Gap,
+    Read,
+    Unreadable,
+    below,
+    common_gaps,
+    file_id,
+    identity,
+    super_root_entry,
+)
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.chains import dirhash
+from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import FileId
 from hammer2_cluster.storage.tree.lineage import Version, last_write, shared_tid
 from hammer2_cluster.storage.tree.volume import Volume, entries_in
@@ -38,21 +49,28 @@ class Lenders:
     """The last resort for a damaged block. The first search for a file reads all inodes."""
 
     def __init__(
-        self, read: Read, disks: Callable[[], Mapping[int, Disk]], receipt_of: Callable[[int], Awaitable[int]]
+        self,
+        read: Read,
+        disks: Callable[[], Mapping[int, Disk]],
+        receipt_of: Callable[[int], Awaitable[int]],
+        content: Content = Content.FILES,
     ) -> None:
-        """Search the disks that a function returns. ``receipt_of`` gives the tid on a node's receipt, or 0."""
+        """Search the disks that a function returns. ``receipt_of`` gives the tid on a node's receipt, or 0.
+
+        Only the store's filesystem gives files ids. With any other ``content``, only the live directory has lenders.
+        """
         self._read: Final = read
         self._disks: Final = disks
         self._receipt_of: Final = receipt_of
-        self._inodes: dict[FileId | None, list[tuple[int, Entry]]] | None = None
+        self._inodes: dict[FileId | None, list[tuple[int, Entry]]] | None = None if content is Content.FILES else {}
 
-    async def block(self, file: FileId, wanted: Entry) -> bytes | None:
-        """Return a good copy of a data block from any version of its file, in any tree of any node, or None."""
+    async def block(self, file: FileId, wanted: Entry) -> Block:
+        """Return a good copy of a data block from any version of its file, in any tree of any node."""
         for node, inode in await self._versions_of(file):
             for entry in (await below(self._read, node, inode, wanted.key, wanted.key)).elements:
-                if identity(entry) == identity(wanted) and (block := await self._read(node, entry)).is_good:
-                    return block.data
-        return None
+                if identity(entry) == identity(wanted) and isinstance(block := await self._read(node, entry), bytes):
+                    return block
+        return Unreadable()
 
     async def _versions_of(self, file: FileId) -> list[tuple[int, Entry]]:
         if self._inodes is None:
@@ -73,10 +91,10 @@ class Lenders:
             if entry.type == BrefType.DATA or entry.data_off in visited:
                 continue
             visited.add(entry.data_off)
-            if (block := await self._read(node, entry)).is_good:
-                waiting.extend(entries_in(entry.type, block.data))
+            if isinstance(block := await self._read(node, entry), bytes):
+                waiting.extend(entries_in(entry.type, block))
                 if entry.type == BrefType.INODE:
-                    found.append((file_id(entry.key, entry.mirror_tid, block.data), entry))
+                    found.append((file_id(entry.key, entry.mirror_tid, block), entry))
         return found
 
     async def fill(self, inode: Entry, file: FileId | None, gap: Gap) -> Loan:

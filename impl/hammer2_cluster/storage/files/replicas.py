@@ -6,21 +6,24 @@ A part that no copy of the wanted version can read may come from another version
 
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
-from functools import partial
+from dataclasses import dataclass
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
 from hammer2_cluster.core.interruptions import tolerate
+from hammer2_cluster.core.unknown import UNKNOWN, Unknown, read_twice
 from hammer2_cluster.storage.device.device import ReadError
 from hammer2_cluster.storage.files.blocks import (
     Block,
     Gap,
     Read,
+    Unreadable,
     below,
+    block_of,
     common_gaps,
     file_id,
     identity,
-    read_twice,
+    remains_of,
 )
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.file_data import BLOCK_BYTES, hole_of
@@ -40,12 +43,34 @@ UNNAMED: Final = b"damaged-0x"
 """Followed by its key, this stands for a file whose name is lost."""
 
 
-class Children(NamedTuple):
-    """The elements directly below an inode."""
+Elements = dict[int, Copies]
+"""All elements directly below an inode, or in a range of its keys, by key."""
 
-    found: dict[int, Copies]
-    gaps: list[Range]
-    """Keys whose block table no node can read."""
+
+@dataclass(frozen=True, slots=True)
+class Incomplete(Unknown):
+    """The elements below an inode, of which some are unknown."""
+
+    readable: Elements
+    gaps: list[Gap]
+    """The keys whose block table could not be read."""
+
+
+def readable_part(elements: Elements | Incomplete) -> Elements:
+    """Return the elements that are certainly there. Nothing may be concluded from a key that the result lacks."""
+    return elements.readable if isinstance(elements, Incomplete) else elements
+
+
+def gaps_in(elements: Elements | Incomplete) -> list[Gap]:
+    """Return the ranges in which elements may be missing."""
+    return elements.gaps if isinstance(elements, Incomplete) else []
+
+
+def at_key(elements: Elements | Incomplete, key: int) -> Copies | Unknown | None:
+    """Return the element at a key, or None if there is certainly none."""
+    if (copies := readable_part(elements).get(key)) is not None:
+        return copies
+    return UNKNOWN if any(gap.first <= key <= gap.last for gap in gaps_in(elements)) else None
 
 
 class Layout(NamedTuple):
@@ -70,12 +95,15 @@ def with_lenders(directory: Copies, others: Copies) -> Copies:
 
 def without_outvoted(blocks: Mapping[int, Block]) -> dict[int, Block]:
     """Count a copy of a data block as damaged if more copies have other content, although all pass the check code."""
-    good = [block for block in blocks.values() if block.is_good]
+    good = [block for block in blocks.values() if isinstance(block, bytes)]
     if all(block == good[0] for block in good[1:]):
         return dict(blocks)
     votes = Counter(good)
     most = max(votes.values())
-    return {node: block._replace(is_good=votes[block] == most) for node, block in blocks.items()}
+    return {
+        node: block if isinstance(block, Unreadable) or votes[block] == most else Unreadable(block)
+        for node, block in blocks.items()
+    }
 
 
 class Replicas:
@@ -97,10 +125,10 @@ class Replicas:
                 data, error = await volume.read(entry)
             except ReadError as failure:
                 volume.note_unreadable(_place_of(entry), failure)
-                return Block(b"", False)
+                return Unreadable()
             if error:
                 volume.note_unreadable(_place_of(entry))
-            return Block(bytes(data), not error)
+            return block_of(data, error)
 
         def disks() -> dict[int, Disk]:
             return {node: Disk.of(volume) for node, volume in volumes.items()}
@@ -108,38 +136,37 @@ class Replicas:
         return cls(read, Lenders(read, disks, lambda node: committed_tid(volumes[node])))
 
     def rereading(self) -> "Replicas":
-        """Return a reader that gives each block a second attempt, for decisions that last."""
-        return Replicas(partial(read_twice, self.read), self.lenders)
+        """Return a reader that gives each block a second attempt, so that one passing error stops no call."""
+        return Replicas(lambda node, entry: read_twice(self.read, node, entry), self.lenders)
 
-    async def content(self, copies: Copies, file: FileId | None = None) -> bytes | None:
-        """Return a good copy of a block, or None. For a data block, other versions of ``file`` are searched too."""
-        if not copies:
-            return None
+    async def content(self, copies: Copies, file: FileId | None = None) -> Block:
+        """Return a good copy of a block. For a data block, other versions of ``file`` are searched too."""
         content = await self._choose(copies)
-        if content is None and self.lenders is not None and file is not None and leading(copies).type == BrefType.DATA:
-            return await self.lenders.block(file, leading(copies))
-        return content
+        if isinstance(content, bytes) or self.lenders is None or file is None or leading(copies).type != BrefType.DATA:
+            return content
+        return await self.lenders.block(file, leading(copies))
 
-    async def _choose(self, copies: Copies) -> bytes | None:
+    async def _choose(self, copies: Copies) -> Block:
         """Return the first good one of the given copies. All are read, so that damage is noticed early."""
         wanted = identity(leading(copies))
         blocks = {node: await self.read(node, entry) for node, entry in copies.items() if identity(entry) == wanted}
         if leading(copies).type == BrefType.DATA:
             blocks = without_outvoted(blocks)
-        return next((block.data for block in blocks.values() if block.is_good), None)
+        return next((block for block in blocks.values() if isinstance(block, bytes)), Unreadable())
 
     async def id_of(self, inode: Copies) -> FileId | None:
-        """Return the id of a file, or None if its inode is lost."""
+        """Return the id by which other versions of a file can lend blocks, or None if none can."""
         content = await self.content(inode)
-        return None if content is None else file_id(leading(inode).key, leading(inode).mirror_tid, content)
+        if isinstance(content, Unreadable):
+            return None
+        return file_id(leading(inode).key, leading(inode).mirror_tid, content)
 
-    async def children(self, copies: Copies, first: int = 0, last: int = KEY_MAX) -> Children:
-        """Merge the nodes' tables below an inode, within a range of keys."""
-        found, gaps = await self.assemble(copies, first, last)
-        return Children(found, [(gap.first, gap.last) for gap in gaps])
+    async def element(self, directory: Copies, key: int) -> Copies | Unknown | None:
+        """Return the element at a key below an inode, or None if there is none."""
+        return at_key(await self.children(directory, key, key), key)
 
-    async def assemble(self, copies: Copies, first: int, last: int) -> tuple[dict[int, Copies], list[Gap]]:
-        """Return the elements below an inode by key, and the ranges for which no table is left.
+    async def children(self, copies: Copies, first: int = 0, last: int = KEY_MAX) -> Elements | Incomplete:
+        """Merge the nodes' tables below an inode, within a range of keys.
 
         The copies at the leading version say which elements exist, and a lender where none of them can. Other
         versions add copies of those elements.
@@ -165,23 +192,27 @@ class Replicas:
         for node, entry in (*deciding, *((node, entry) for node, part in parts.items() for entry in part.elements)):
             if entry.key in found and identity(leading(found[entry.key])) == identity(entry):
                 found[entry.key][node] = entry
-        return dict(sorted(found.items())), gaps
+        found = dict(sorted(found.items()))
+        return Incomplete(found, gaps) if gaps else found
 
-    async def roots(self, super_roots: Mapping[int, Entry], first: int = DIRHASH_VISIBLE) -> dict[int, Copies]:
-        """Return every node's PFS roots from a first key on, whatever their versions."""
-        roots: dict[int, Copies] = {}
+    async def roots(self, super_roots: Mapping[int, Entry], first: int = DIRHASH_VISIBLE) -> Elements | Incomplete:
+        """Return every node's PFS roots from a first key on, whatever their versions. Each gap is one node's."""
+        roots: Elements = {}
+        gaps = []
         for node, top in super_roots.items():
-            for entry in (await below(self.read, node, top, first, KEY_MAX)).elements:
+            part = await below(self.read, node, top, first, KEY_MAX)
+            gaps += part.gaps
+            for entry in part.elements:
                 roots.setdefault(entry.key, {})[node] = entry
-        return roots
+        return Incomplete(roots, gaps) if gaps else roots
 
     async def name(self, copies: Copies) -> bytes:
         """Return an inode's name. The key is a hash of the name, so it can confirm one from a damaged inode."""
-        if (content := await self.content(copies)) is not None:
+        if isinstance(content := await self.content(copies), bytes):
             return InodeData.read(content).name
         key = leading(copies).key
         for node, entry in copies.items():
-            if data := (await self.read(node, entry)).data:
+            if data := remains_of(await self.read(node, entry)):
                 for name in _near(InodeData.read(data).name):
                     if dirhash(name) | DIRHASH_LOMASK == key | DIRHASH_VISIBLE | DIRHASH_LOMASK:
                         return name
@@ -189,16 +220,21 @@ class Replicas:
 
     async def find(self, directory: Copies, name: bytes) -> Copies:
         """Return a file's inode, which may be damaged. Raises NotFoundError, DamagedError."""
-        found, gaps = await self.children(directory, dirhash(name), dirhash(name) | DIRHASH_LOMASK)
+        candidates = await self.children(directory, dirhash(name), dirhash(name) | DIRHASH_LOMASK)
+        found = readable_part(candidates)
         if name.startswith(UNNAMED):
             with tolerate(ValueError):
                 key = int(name.removeprefix(UNNAMED), 16) | DIRHASH_VISIBLE
-                found |= (await self.children(directory, key, key)).found
+                found |= readable_part(await self.children(directory, key, key))
         names = {await self.name(copies): copies for copies in found.values()}
-        for candidate in (name, *(UNNAMED + b"%x" % key for key in found)):
-            if candidate in names:
-                return names[candidate]
-        if gaps:
+        if name in names:
+            return names[name]
+        if nameless := [made_up for made_up in (UNNAMED + b"%x" % key for key in found) if made_up in names]:
+            if len(nameless) > 1:
+                entries = ", ".join(map(shown, nameless))
+                raise DamagedError(f"{shown(name)} may be any of the damaged entries {entries}; remove those")
+            return names[nameless[0]]
+        if isinstance(candidates, Incomplete):
             raise DamagedError(
                 f"the directory block for {shown(name)} is damaged on every node that has its last change; "
                 "reconnect the other nodes, and if none has it, remove the entry that ls names"
@@ -207,18 +243,19 @@ class Replicas:
 
     async def inode(self, file: Copies) -> bytes:
         """Return the block of a file's inode. Raises DamagedError."""
-        if (content := await self.content(file)) is None:
+        if isinstance(content := await self.content(file), Unreadable):
             raise _damaged(await self.name(file), "its inode")
         return content
 
     async def is_whole(self, file: Copies) -> bool:
         """Return whether every block of a file can be read."""
-        blocks, gaps = await self.children(file)
+        if isinstance(blocks := await self.children(file), Incomplete):
+            return False
         owner = await self.id_of(file)
         for block in blocks.values():
-            if await self.content(block, owner) is None:
+            if isinstance(await self.content(block, owner), Unreadable):
                 return False
-        return owner is not None and not gaps
+        return owner is not None
 
     async def pieces(self, file: Copies, first: int = 0, last: int = KEY_MAX) -> AsyncIterator[bytes]:
         """Yield a file's content block by block. Raises DamagedError.
@@ -234,8 +271,7 @@ class Replicas:
         inode = InodeData.read(content)
         if is_direct(content):
             return Layout(inode, None, {}, content[TABLE_AT : TABLE_AT + inode.size])
-        blocks, gaps = await self.children(file, first, last)
-        if gaps:
+        if isinstance(blocks := await self.children(file, first, last), Incomplete):
             raise _damaged(inode.name, "its block table")
         return Layout(inode, file_id(leading(file).key, leading(file).mirror_tid, content), blocks, None)
 
@@ -247,7 +283,7 @@ class Replicas:
             return
         for offset in range(first, min(inode.size, last + 1), BLOCK_BYTES):
             data = await self.content(blocks[offset], owner) if offset in blocks else b""
-            if data is None:
+            if isinstance(data, Unreadable):
                 raise _damaged(inode.name, f"the block at byte {offset}")
             length = min(BLOCK_BYTES, inode.size - offset)
             yield data[:length].ljust(length, b"\0") if offset in blocks else hole_of(length)

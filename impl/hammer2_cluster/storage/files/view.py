@@ -6,12 +6,23 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError, NotFoundError
 from hammer2_cluster.core.waiting import at_once
-from hammer2_cluster.storage.files.blocks import super_root_entry
-from hammer2_cluster.storage.files.catalog import Catalog, read_catalog
+from hammer2_cluster.storage.files.blocks import Gap, Unreadable, super_root_entry
+from hammer2_cluster.storage.files.catalog import MARKS, Catalog, read_catalog
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.file_data import BLOCK_BYTES
 from hammer2_cluster.storage.files.pfs import LABEL
-from hammer2_cluster.storage.files.replicas import UNNAMED, Copies, Layout, Range, Replicas, leading, with_lenders
+from hammer2_cluster.storage.files.replicas import (
+    UNNAMED,
+    Copies,
+    Incomplete,
+    Layout,
+    Range,
+    Replicas,
+    gaps_in,
+    leading,
+    readable_part,
+    with_lenders,
+)
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.volume import Volume
@@ -28,9 +39,19 @@ class Listing(NamedTuple):
     """False if a directory block is lost, and with it an unknown number of names."""
 
 
-def name_of_gap(gap: Range) -> bytes:
+def names_in(listing: Listing) -> list[bytes]:
+    """Return the sorted names of all files, damaged ones included. Raises DamagedError if a name is unknown."""
+    if nameless := [name for name in listing.damaged if name.startswith(UNNAMED)]:
+        raise DamagedError(
+            f"some names cannot be read on any node present; the listing shows them as {shown(nameless[0])}; "
+            "reconnect the other nodes, and if none has them, remove the entry that ls names"
+        )
+    return sorted([*listing.sizes, *listing.damaged])
+
+
+def name_of_gap(gap: Gap) -> bytes:
     """Return the name under which a listing shows a lost directory block."""
-    return UNNAMED + b"%x-0x%x" % gap
+    return UNNAMED + b"%x-0x%x" % (gap.first, gap.last)
 
 
 def copy_file(replicas: Replicas, file: Copies, write: Callable[[bytes], object]) -> Layout:
@@ -66,7 +87,7 @@ class View:
         self.replicas: Final = replicas or Replicas.of(volumes, poll)
         super_roots = {node: super_root_entry(volume) for node, volume in volumes.items()}
         self.roots: Final = at_once(self.replicas.roots(super_roots))
-        live = self.roots.get(dirhash(LABEL), {})
+        live = readable_part(self.roots).get(dirhash(LABEL), {})
         self.tid: Final = max((entry.mirror_tid for entry in live.values()), default=0) if tid is None else tid
         self.live: Final = dict(sorted(live.items(), key=lambda item: item[1].mirror_tid != self.tid))
         if not live or leading(self.live).mirror_tid != self.tid:
@@ -78,7 +99,17 @@ class View:
         return at_once(read_catalog(self.replicas, self.live, self.roots))
 
     def labels(self) -> list[bytes]:
-        """Return the labels of the snapshots, sorted."""
+        """Return the labels of the snapshots, sorted. Raises DamagedError if the list is in doubt."""
+        labels = self.readable_labels()
+        if self.catalog.unknown:
+            raise DamagedError(
+                "the list of snapshots cannot be read on any node present; "
+                f"of these, copies were found: {', '.join(map(shown, labels)) or 'none'}"
+            )
+        return labels
+
+    def readable_labels(self) -> list[bytes]:
+        """Return the sorted labels that were found. Damage may hide a snapshot, or the deletion of one."""
         return sorted(snapshot.label for snapshot in self.catalog.snapshots.values())
 
     def _directory(self, label: bytes | None) -> Copies:
@@ -96,12 +127,21 @@ class View:
 
     def is_intact(self, file: Copies) -> bool:
         """Return whether every copy of an inode can be read."""
-        return all(at_once(self.replicas.content({node: entry})) is not None for node, entry in file.items())
+        return all(isinstance(at_once(self.replicas.content({node: entry})), bytes) for node, entry in file.items())
 
     def lost_range(self, name: bytes) -> Range | None:
         """Return the keys of the lost directory block that the listing shows under this name, if any."""
-        gaps = at_once(self.replicas.children(self.live)).gaps if name.startswith(UNNAMED) else []
-        return next((gap for gap in gaps if name_of_gap(gap) == name), None)
+        gaps = gaps_in(at_once(self.replicas.children(self.live))) if name.startswith(UNNAMED) else []
+        return next((gap[:2] for gap in gaps if name_of_gap(gap) == name), None)
+
+    def lost_mark(self, name: bytes) -> int | None:
+        """Return the key of the soft member's mark that has this made-up name, if it cannot be read."""
+        for key in MARKS:
+            if name == UNNAMED + b"%x" % key and isinstance(
+                mark := at_once(self.replicas.element(self.live, key)), dict
+            ):
+                return None if at_once(self.replicas.is_whole(mark)) else key
+        return None
 
     def size(self, name: bytes, label: bytes | None = None) -> int:
         """Return the size of a file in bytes. Raises NotFoundError, DamagedError."""
@@ -129,26 +169,26 @@ class View:
 
     def listing(self, label: bytes | None = None) -> Listing:
         """List the live files, or those of a snapshot. Raises NotFoundError, DamagedError."""
-        files, gaps = at_once(self.replicas.children(self._directory(label)))
+        files = at_once(self.replicas.children(self._directory(label)))
         sizes = {}
-        damaged = [*map(name_of_gap, gaps)]
-        visible = (file for key, file in files.items() if key & DIRHASH_VISIBLE)
+        damaged = [*map(name_of_gap, gaps_in(files))]
+        visible = (file for key, file in readable_part(files).items() if key & DIRHASH_VISIBLE)
         for file in sorted(visible, key=lambda copies: leading(copies).data_off):  # in media order, for read-ahead
-            if (content := at_once(self.replicas.content(file))) is None:
+            if isinstance(content := at_once(self.replicas.content(file)), Unreadable):
                 damaged.append(at_once(self.replicas.name(file)))
             else:
                 inode = InodeData.read(content)
                 sizes[inode.name] = inode.size
-        return Listing(dict(sorted(sizes.items())), sorted(damaged), not gaps)
+        return Listing(dict(sorted(sizes.items())), sorted(damaged), not gaps_in(files))
 
     def readable(self) -> dict[tuple[bytes, bytes], bool]:
         """Read everything, and return by label and name whether it is whole. The empty name is the directory."""
         whole: dict[tuple[bytes, bytes], bool] = {}
         seen: dict[object, bool] = {}
         for label, root in ((LABEL, self.live), *self.catalog.snapshots.values()):
-            files, gaps = at_once(self.replicas.children(root, DIRHASH_VISIBLE)) if root else ({}, [(0, 0)])
-            whole[label, b""] = not gaps
-            for file in files.values():
+            files = at_once(self.replicas.children(root, DIRHASH_VISIBLE)) if root else Incomplete({}, [])
+            whole[label, b""] = not isinstance(files, Incomplete)
+            for file in readable_part(files).values():
                 if (copies := tuple(file.items())) not in seen:
                     seen[copies] = at_once(self.replicas.is_whole(file))
                 whole[label, at_once(self.replicas.name(file))] = seen[copies]

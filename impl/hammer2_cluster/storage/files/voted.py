@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.errors import DamagedError
-from hammer2_cluster.storage.files.blocks import Block, identity
+from hammer2_cluster.storage.files.blocks import Block, Unreadable, identity
 from hammer2_cluster.storage.files.replicas import Copies, Replicas, leading, without_outvoted
 from hammer2_cluster.storage.files.view import View
 from hammer2_cluster.storage.tree.blockref import Entry
@@ -38,11 +38,11 @@ class _SlowNodesNeededError(Exception):
 
 
 def _is_bad(node: int, blocks: Mapping[int, Block]) -> bool:
-    return node in blocks and not blocks[node].is_good
+    return isinstance(blocks.get(node), Unreadable)
 
 
 def _has_good_accepted_copy(vote: Vote, blocks: Mapping[int, Block]) -> bool:
-    return any(blocks[node].is_good for node in vote.accepted if node in blocks)
+    return any(isinstance(blocks.get(node), bytes) for node in vote.accepted)
 
 
 @contracts.require(lambda vote: vote.focus in vote.accepted, "the vote accepted its focus")
@@ -56,7 +56,9 @@ def _has_good_accepted_copy(vote: Vote, blocks: Mapping[int, Block]) -> bool:
     ),
     "the accepted members were read until one had a good copy",
 )
-@contracts.ensure(lambda blocks, result: result is None or blocks[result].is_good, "no damaged data is returned")
+@contracts.ensure(
+    lambda blocks, result: result is None or isinstance(blocks[result], bytes), "no damaged data is returned"
+)
 @contracts.ensure(
     lambda vote, holders, slow, blocks, result: (
         result == vote.focus or vote.focus not in holders or vote.focus in slow or _is_bad(vote.focus, blocks)
@@ -80,7 +82,7 @@ def source_of(vote: Vote, holders: Collection[int], slow: Collection[int], block
         slow: the nodes that need not be read.
         blocks: the copies that were read.
     """
-    return min((node for node, block in blocks.items() if block.is_good), key=vote.rank, default=None)
+    return min((node for node, block in blocks.items() if isinstance(block, bytes)), key=vote.rank, default=None)
 
 
 class VotedReplicas(Replicas):
@@ -91,16 +93,16 @@ class VotedReplicas(Replicas):
         super().__init__(replicas.read, replicas.lenders)
         self._vote: Final = vote
         self._slow_nodes: Final = slow_nodes
-        self._last: tuple[Copies, bytes | None] = {}, None
+        self._last: tuple[Copies, Block] = {}, Unreadable()
         """A file's inode is needed for its name, its size and its content, one after the other."""
 
-    async def content(self, copies: Copies, file: FileId | None = None) -> bytes | None:
-        """Return a good copy of a block, or None."""
+    async def content(self, copies: Copies, file: FileId | None = None) -> Block:
+        """Return a good copy of a block."""
         if copies is not self._last[0]:
             self._last = copies, await super().content(copies, file)
         return self._last[1]
 
-    async def _choose(self, copies: Copies) -> bytes | None:
+    async def _choose(self, copies: Copies) -> Block:
         vote = self._vote
         wanted = identity(leading(copies))
         holders = [node for node, entry in copies.items() if identity(entry) == wanted]
@@ -112,7 +114,7 @@ class VotedReplicas(Replicas):
         if leading(copies).type == BrefType.DATA:
             blocks = without_outvoted(blocks)
         source = source_of(vote, holders, slow, blocks)
-        return None if source is None else blocks[source].data
+        return Unreadable() if source is None else blocks[source]
 
 
 class VotedReader(NamedTuple):
@@ -141,7 +143,7 @@ class VotedReader(NamedTuple):
 def _stopping_at_damage(replicas: Replicas) -> Replicas:
     async def read(node: int, entry: Entry) -> Block:
         block = await replicas.read(node, entry)
-        if not block.is_good:
+        if isinstance(block, Unreadable):
             raise _SlowNodesNeededError
         return block
 

@@ -9,7 +9,8 @@ from functools import lru_cache
 from itertools import chain
 from typing import Final, NamedTuple
 
-from hammer2_cluster.storage.tree.lineage import Receipt, contradicts
+from hammer2_cluster.core.unknown import Unknown
+from hammer2_cluster.storage.tree.lineage import Receipt, contradicts, receipt_for
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.storage.tree.volume_header import NO_ANCESTRY, VolumeHeader
 from hammer2_spec.replication.descent import Ancestry, Holding, Sighting, Visit, is_too_old_to_tell, may_overwrite
@@ -79,11 +80,25 @@ class History(NamedTuple):
     lineage: bytes
     receipt: Receipt | None
     ancestry: bytes = NO_ANCESTRY
+    is_receipt_unknown: bool = False
 
     @classmethod
-    def of(cls, header: VolumeHeader, tid: int, receipt: Receipt | None, *, is_master: bool = False) -> "History":
+    def of(
+        cls, header: VolumeHeader, tid: int, receipt: Receipt | Unknown | None, *, is_master: bool = False
+    ) -> "History":
         """Return the history of the version under a header."""
+        if isinstance(receipt, Unknown):
+            return cls(tid, is_master, header.lineage, None, header.ancestry, is_receipt_unknown=True)
         return cls(tid, is_master, header.lineage, receipt, header.ancestry)
+
+    def at_worst(self) -> "History":
+        """Return the history with the strongest claim that an unknown receipt can make: its version is committed."""
+        return self._replace(receipt=receipt_for(self.lineage, self.tid)) if self.is_receipt_unknown else self
+
+    def is_known_to_contain(self, node: int, held: "History") -> bool:
+        """Return whether the ancestry alone shows that this version has all the committed writes of a node."""
+        records = self._records(node, held.at_worst())
+        return held.tid == self.tid or (records is not None and may_overwrite(*records))
 
     def lacks_by_ancestry(self, node: int, held: "History") -> bool:
         """Return whether this version is at or after the one on a node's receipt, and does not descend from it."""

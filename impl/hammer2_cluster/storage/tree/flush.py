@@ -5,18 +5,21 @@ parent, up to the PFS root and the super-root's table. None of this is reachable
 volume header, so after any failure the device still holds the tree of the last header.
 """
 
+from contextlib import suppress
+
+from hammer2_cluster.core.unknown import UNKNOWN, Unknown, read_twice
 from hammer2_cluster.storage.device.device import DeviceError, ReadError
 from hammer2_cluster.storage.tree.block_table import BlockTable
-from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK, Entry
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.check_codes import check_code
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.deletion import delete, destroy
 from hammer2_cluster.storage.tree.modification import clear, modify
 from hammer2_cluster.storage.tree.reserve import require_reserve
-from hammer2_cluster.storage.tree.volume import Volume, table_of
+from hammer2_cluster.storage.tree.volume import Volume, content_of, references_in, table_of
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
-from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, OFF_MASK, SET_COUNT, BrefType, ChainFlag, Delete, Error, Resolve
+from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, OFF_MASK, SET_COUNT, BrefType, ChainFlag, Delete, Resolve
 
 
 def _to_flush(chain: StoredChain) -> list[StoredChain]:
@@ -279,19 +282,30 @@ async def _count(volume: Volume, old_entries: list[Entry]) -> None:
     volume.tables.clear()
     volume.holding.clear()
     volume.dying.clear()
+    if volume.has_leak and volume.content is Content.ANY_TREE:  # the store recounts in its resync, which may take long
+        await _free_leaked_blocks(volume)
 
 
-async def _read(volume: Volume, entry: Entry) -> bytearray | None:
+async def _free_leaked_blocks(volume: Volume) -> None:
+    """Count the new tree anew if it is readable, and no other has counted blocks. Else a later flush tries again."""
+    with suppress(ReadError):
+        references = await references_in(volume, BlockTable(volume.header.sroot, 0, SET_COUNT))
+        if not (volume.holding or any(chain.flags & CHAIN_FLUSH_MASK for chain in volume.vchain.subtree())):
+            volume.freemap.recount(references)
+            volume.has_leak = False
+
+
+async def _read(volume: Volume, entry: Entry) -> bytes | Unknown:
     try:
-        content, error = await volume.read(entry)
+        return await content_of(volume, entry)
     except ReadError:
-        return None
-    return content if error is Error.NONE else None
+        return UNKNOWN
 
 
 async def _table_below(volume: Volume, entry: Entry) -> BlockTable:
-    """Return the entries of a freed block. If it is damaged, its subtree leaks, which fsck reports."""
-    content: bytes | bytearray | None = volume.tables.get(entry.data_off & OFF_MASK)
-    if content is None and entry.type in (BrefType.INODE, BrefType.INDIRECT):
-        content = await _read(volume, entry) or await _read(volume, entry)  # one transient error must cause no leak
-    return BlockTable(b"", 0, 0) if content is None else table_of(entry.type, content)
+    """Return the entries of a freed block. If they are unknown, nothing below it is freed, which fsck reports."""
+    content: bytes | Unknown | None = volume.tables.get(entry.data_off & OFF_MASK)
+    if content is None and entry.type in (BrefType.INODE, BrefType.INDIRECT) and entry.check != GIVEN_UP_CHECK:
+        content = await read_twice(_read, volume, entry)
+    volume.has_leak |= isinstance(content, Unknown)
+    return table_of(entry.type, content) if isinstance(content, bytes) else BlockTable(b"", 0, 0)

@@ -188,6 +188,7 @@ class Freemap:
         """Replace all counts by those of these references. Freed extents are usable after the next mount."""
         self.counts[:] = b"".join(empty_leaf(zone, self.size) for zone in range(zones(self.size)))
         self._touched.update(range(zones(self.size)))
+        self._excess.clear()
         for data_off in references:
             self.hold(data_off)
 

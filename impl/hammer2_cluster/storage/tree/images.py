@@ -159,9 +159,9 @@ class Descent(Enum):
 
 def descent_of(device: Device, header: VolumeHeader, current: VolumeHeader) -> Descent:
     """Compare an image with the current version of its store."""
-    if (receipt := at_once(read_receipt(Volume(device, header)))) is None:
+    held = History.of(header, header.mirror_tid, at_once(read_receipt(Volume(device, header)))).at_worst()
+    if (receipt := held.receipt) is None:
         return Descent.CONTAINED
-    held = History.of(header, header.mirror_tid, receipt)
     version = History.of(current, current.mirror_tid, None)
     if version.cannot_tell(header.slot, held):
         return Descent.TOO_OLD_TO_TELL

@@ -13,7 +13,8 @@ from typing import Final, NamedTuple
 from fastcrc import crc32
 
 from hammer2_cluster.core import contracts
-from hammer2_cluster.storage.device.device import MIN_BLOCK_BYTES, DeviceError
+from hammer2_cluster.core.unknown import UNKNOWN, Unknown, read_twice
+from hammer2_cluster.storage.device.device import MIN_BLOCK_BYTES, Device, DeviceError
 from hammer2_cluster.storage.tree.layout import RECEIPT_OFFSET
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.storage.tree.volume import Volume
@@ -101,6 +102,13 @@ def contradicts(lineage: bytes, receipt: Receipt) -> bool:
     return False
 
 
+def receipt_for(lineage: bytes, tid: int) -> Receipt:
+    """Return the receipt that says that a version is committed."""
+    lasts = [last for _, last in _RUN.iter_unpack(lineage)]
+    writers = sum(1 << node for node, last in enumerate(lasts) if last == max(lasts))
+    return Receipt(tid, max(lasts), writers)
+
+
 async def write_receipt(volume: Volume, tid: int, committed: int | None = None) -> Receipt | None:
     """Note that version ``tid`` is committed, if the volume holds it, and return the note. Nothing waits for its sync.
 
@@ -108,28 +116,38 @@ async def write_receipt(volume: Volume, tid: int, committed: int | None = None) 
     """
     if volume.failed or volume.header.mirror_tid != tid:
         return None
-    lasts = [last for _, last in _RUN.iter_unpack(volume.header.lineage)]
-    writers = sum(1 << node for node, last in enumerate(lasts) if last == max(lasts))
-    receipt = Receipt(committed or tid, max(lasts), writers)
+    receipt = receipt_for(volume.header.lineage, committed or tid)
     with suppress(DeviceError):
-        await volume.device.write(RECEIPT_OFFSET, _sealed(_RECEIPT.pack(*receipt)))
+        await store_receipt(volume.device, receipt)
     return receipt
 
 
-async def read_receipt(volume: Volume) -> Receipt | None:
-    """Return the volume's receipt, or None if it has no valid one."""
-    with suppress(DeviceError):
+async def store_receipt(device: Device, receipt: Receipt | Unknown) -> None:
+    """Write a receipt, or a block that reads as an unknown one. Raises WriteError."""
+    block = b"?" * MIN_BLOCK_BYTES if isinstance(receipt, Unknown) else _sealed(_RECEIPT.pack(*receipt))
+    await device.write(RECEIPT_OFFSET, block)
+
+
+async def read_receipt(volume: Volume) -> Receipt | Unknown | None:
+    """Return the volume's receipt, or None if it has none for a version that it holds."""
+    receipt = await read_twice(_stored_receipt, volume)
+    return None if isinstance(receipt, Receipt) and receipt.tid > volume.header.mirror_tid else receipt
+
+
+async def _stored_receipt(volume: Volume) -> Receipt | Unknown | None:
+    try:
         block = await volume.device.read(RECEIPT_OFFSET, MIN_BLOCK_BYTES)
-        receipt = Receipt(*_RECEIPT.unpack_from(block))
-        if block == _sealed(block[: _RECEIPT.size]) and receipt.tid <= volume.header.mirror_tid:
-            return receipt
-    return None
+    except DeviceError:
+        return UNKNOWN
+    if block == _sealed(block[: _RECEIPT.size]):
+        return Receipt(*_RECEIPT.unpack_from(block))
+    return None if block == bytes(len(block)) else UNKNOWN
 
 
 async def committed_tid(volume: Volume) -> int:
-    """Return the tid on the volume's receipt, or 0 if it has none."""
+    """Return a tid up to which the volume's version is known to be committed: that on its receipt, or 0."""
     receipt = await read_receipt(volume)
-    return receipt.tid if receipt else 0
+    return receipt.tid if isinstance(receipt, Receipt) else 0
 
 
 def _sealed(fields: bytes) -> bytes:

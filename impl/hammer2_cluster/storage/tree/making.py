@@ -17,7 +17,7 @@ from hammer2_cluster.storage.tree.layout import (
     RECEIPT_OFFSET,
     header_offset,
 )
-from hammer2_cluster.storage.tree.lineage import read_receipt
+from hammer2_cluster.storage.tree.lineage import Receipt, read_receipt
 from hammer2_cluster.storage.tree.lookup import first_entry
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import (
@@ -88,7 +88,8 @@ async def make_durable(device: Device) -> None:
     except WriteError:
         with suppress(BadVolumeError):
             newest = (await generations(device)).newest
-            if (receipt := await read_receipt(Volume(device, newest))) and receipt.tid == newest.mirror_tid:
+            receipt = await read_receipt(Volume(device, newest))
+            if isinstance(receipt, Receipt) and receipt.tid == newest.mirror_tid:
                 return
         raise
 

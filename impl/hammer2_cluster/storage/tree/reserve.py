@@ -11,10 +11,10 @@ from operator import or_
 from typing import NamedTuple
 
 from hammer2_cluster.storage.tree.block_table import BlockTable
-from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK, Entry
 from hammer2_cluster.storage.tree.free_extents import FreeExtents
 from hammer2_cluster.storage.tree.layout import MAX_RADIX
-from hammer2_cluster.storage.tree.volume import Volume, entries_in
+from hammer2_cluster.storage.tree.volume import Volume, content_of, entries_in
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, SET_COUNT, BrefType
 
 Blocks = Counter[int]
@@ -73,9 +73,10 @@ async def _costs_of(volume: Volume, super_root: Entry) -> _Costs:
 
 async def _paths_below(volume: Volume, path: _Path) -> list[_Path]:
     """Extend a path to each element of its last inode, through the indirect blocks."""
-    content, error = await volume.read(path[-1])
+    if path[-1].check == GIVEN_UP_CHECK:
+        return []
     paths: list[_Path] = []
-    for entry in () if error else entries_in(path[-1].type, content):
+    for entry in entries_in(path[-1].type, await content_of(volume, path[-1])):
         longer = (*path, entry)
         paths += await _paths_below(volume, longer) if entry.type == BrefType.INDIRECT else [longer]
     return paths

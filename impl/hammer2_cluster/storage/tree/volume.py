@@ -1,6 +1,6 @@
 """One node: its device, volume header and freemap, and its chains in memory."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property
 from typing import Final
@@ -62,6 +62,8 @@ class Volume:
         """The first unreadable or damaged block, and its error."""
         self.has_bad_check_code = False
         """Whether a block was read, and was not what was written. Another node's copy can repair that."""
+        self.has_leak = False
+        """Whether a freed table could not be read, so that the blocks below it are still counted."""
         self.pfs: Final[dict[int, Pfs]] = {}
         """The mounted PFSs, by the key of their root under the super-root."""
         self.content = Content.FILES
@@ -350,6 +352,26 @@ class Volume:
         else:
             self.tables.pop(data_off & OFF_MASK, None)
             self.freemap.give_back_unwritten(data_off)
+
+
+async def content_of(volume: Volume, entry: Entry) -> bytes:
+    """Read a block. Raises ReadError, also for a wrong check code."""
+    data, error = await volume.read(entry)
+    if error is not Error.NONE:
+        raise ReadError(f"{volume.name}: block {entry.data_off:#x}: check code is wrong")
+    return bytes(data)
+
+
+async def references_in(volume: Volume, entries: Iterable[Entry], poll: Callable[[], None] = lambda: None) -> list[int]:
+    """Return the data_off in these entries, and in each table below them. Raises ReadError."""
+    found = [*iter(entries)]
+    seen = set()
+    for entry in found:  # the list grows during the loop
+        if entry.type != BrefType.DATA and entry.check != GIVEN_UP_CHECK and entry.data_off not in seen:
+            poll()
+            seen.add(entry.data_off)
+            found += entries_in(entry.type, await content_of(volume, entry))
+    return [entry.data_off for entry in found]
 
 
 def parent_of(chain: StoredChain) -> StoredChain | None:

@@ -19,7 +19,7 @@ from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.file_data import Hole
 from hammer2_cluster.storage.files.kept import RescueView
-from hammer2_cluster.storage.files.view import Listing, View
+from hammer2_cluster.storage.files.view import Listing, View, names_in
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
 from hammer2_cluster.store.api.arguments import check_name_length, within_memory
@@ -174,7 +174,7 @@ class Reader(ABC):
         return self._read(timeout, lambda view: view.listing(label))
 
     def names(self, *, snapshot: Name | None = None, timeout: float | None = None) -> list[str]:
-        """Return the sorted names of all files, including the damaged entries of ``listing``.
+        """Return the sorted names of all files, damaged ones included.
 
         Args:
             snapshot: the label of the snapshot to read, or None for the present files.
@@ -182,15 +182,18 @@ class Reader(ABC):
 
         Raises:
             NotFoundError: there is no such snapshot.
+            DamagedError: some names cannot be read. ``listing`` shows the others, and a made-up name to ``remove``.
         """
-        sizes, damaged, _ = self.listing(snapshot=snapshot, timeout=timeout)
-        return sorted(map(decoded, (*sizes, *damaged)))
+        return sorted(map(decoded, names_in(self.listing(snapshot=snapshot, timeout=timeout))))
 
     def snapshots(self, *, timeout: float | None = None) -> list[str]:
         """Return the sorted labels of the snapshots.
 
         Args:
             timeout: the limit in seconds, or None for the default.
+
+        Raises:
+            DamagedError: the list cannot be read. The message has the labels that were found, which can still be read.
         """
         return [decoded(label) for label in self._read(timeout, View.labels)]
 

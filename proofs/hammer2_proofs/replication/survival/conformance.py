@@ -148,7 +148,7 @@ def _store_drops(held: Sequence[_Holds], full_nodes: Sequence[int]) -> int:
     with closing(Engine(Inline(len(held)), _devices(held))) as engine:
         reclaimers = {node: _reclaimer(engine, node) for node in full_nodes}
         for node, reclaimer in reclaimers.items():
-            engine.runner.start(("full", node), reclaimer.drop_oldest_snapshot(deref(engine.chains.volumes[node])))
+            engine.runner.start(("full", node), reclaimer.drop_oldest_snapshots(deref(engine.chains.volumes[node])))
         engine.runner.catch_up()
         for node in full_nodes:
             engine.runner.result(("full", node))  # raises its error, if it had one

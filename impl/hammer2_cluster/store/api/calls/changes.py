@@ -15,6 +15,7 @@ from hammer2_cluster.replication.errors import (
     UnknownOutcomeError,
 )
 from hammer2_cluster.storage.files import kept
+from hammer2_cluster.storage.files.blocks import Unreadable
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.file_data import (
     BLOCK_BYTES,
@@ -227,7 +228,7 @@ def commit_removal(name: bytes, connection: Connection) -> None:
 
     def plan(view: View) -> Change:
         change = plan_removal(name, view)
-        if _is_short_of_tables(connection) and view.lost_range(name) is None:
+        if _is_short_of_tables(connection) and view.lost_range(name) is None and view.lost_mark(name) is None:
             written_tid = leading(view.find(name)).mirror_tid
             for label, copies in view.catalog.snapshots.values():
                 if copies.keys() - connection.engine.soft_types.keys() and leading(copies).mirror_tid >= written_tid:
@@ -256,9 +257,11 @@ def plan_removal(name: bytes, view: View) -> Change:
     """Return the change that removes a file, even a damaged one."""
     if (lost := view.lost_range(name)) is not None:
         return _noting_loss(lambda filesystem: filesystem.remove_lost_table(*lost))
+    if (mark_key := view.lost_mark(name)) is not None:
+        return partial(Filesystem.replace_entry, key=mark_key)
     file = view.find(name)
     removal: Change = partial(Filesystem.replace_entry, key=leading(file).key)
-    return _noting_loss(removal) if at_once(view.replicas.content(file)) is None else removal
+    return _noting_loss(removal) if isinstance(at_once(view.replicas.content(file)), Unreadable) else removal
 
 
 def _noting_loss(removal: Change) -> Change:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.core import host, timing
+from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.errors import ClusterError, DamagedError, NoSpaceError, StoreError, UnknownOutcomeError
 from hammer2_cluster.replication.failure.restores import TOO_OLD
@@ -81,7 +82,7 @@ class ConnectedMember(Member):
         if self._connection.engine.is_too_old(self.node):
             raise MemberError(f"node {self.node}: {TOO_OLD}")
 
-    def _committed_mark(self) -> Mark | None:
+    def _committed_mark(self) -> Mark | Unknown | None:
         view = self._connection.view()
         return at_once(read_mark(view.replicas, view.live, self.node))
 

@@ -20,7 +20,7 @@ from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES, DeviceError
 from hammer2_cluster.storage.device.frozen_queue import lost_views
 from hammer2_cluster.storage.files import kept
 from hammer2_cluster.storage.files.directory import about, printable, shown
-from hammer2_cluster.storage.files.replicas import Replicas
+from hammer2_cluster.storage.files.replicas import Incomplete, readable_part
 from hammer2_cluster.storage.files.view import View
 from hammer2_cluster.storage.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.storage.tree.making import open_volume
@@ -62,11 +62,13 @@ def _has_older_copies(view: View, node: int, *, is_whole: bool) -> bool:
     if own is None or own.mirror_tid == view.tid:
         return False
     replicas = view.replicas
-    files = at_once(replicas.children(view.live)).found
-    if is_whole and not kept.has_given_up_entries(files, own.mirror_tid):
+    files = at_once(replicas.children(view.live))
+    if is_whole and not kept.may_have_given_up_entries(files, own.mirror_tid):
         return False
-    changed = kept.changed_files(at_once(replicas.children({node: own})).found, files)
-    return at_once(kept.has_whole_file(Replicas(replicas.read), changed.values()))
+    own_files = at_once(replicas.children({node: own}))
+    return isinstance(own_files, Incomplete) or kept.may_have_file(
+        kept.changed_files(own_files, readable_part(files)).values()
+    )
 
 
 class _NeededError(StoreError):

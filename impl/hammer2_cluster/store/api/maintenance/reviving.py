@@ -13,7 +13,7 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.disks.scrub import is_damaged
 from hammer2_cluster.replication.errors import DamagedError, StoreError
-from hammer2_cluster.storage.device.device import MIN_BLOCK_BYTES, Device, DeviceError
+from hammer2_cluster.storage.device.device import Device, DeviceError
 from hammer2_cluster.storage.files.directory import with_name
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.files.view import View
@@ -21,7 +21,6 @@ from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.enlarging import copy_to_larger
 from hammer2_cluster.storage.tree.inode_data import InodeData
-from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET, RECEIPT_OFFSET
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, read_promise
 from hammer2_cluster.storage.tree.volume import Volume
@@ -116,9 +115,7 @@ def _require_stand_in(twin: Volume, own: Volume) -> None:
 
 
 async def _fill(device: Device, twin: Volume, own: Volume) -> None:
-    await copy_to_larger(twin, device, own.header)
-    for offset in (PROMISE_OFFSET, RECEIPT_OFFSET):
-        await device.write(offset, await own.device.read(offset, MIN_BLOCK_BYTES))
+    await copy_to_larger(twin, device, own)
     volume = await open_volume(device, own.hmp)
     view = View({own.hmp: volume})
     root = InodeData.read(await view.replicas.inode(view.live))

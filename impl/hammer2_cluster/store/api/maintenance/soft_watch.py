@@ -6,6 +6,7 @@ from contextlib import suppress
 from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.outbox.batches import LOST_ID, MemberError, SoftView
+from hammer2_cluster.replication.outbox.marks import Mark
 from hammer2_cluster.replication.outbox.member import flushed_volume
 from hammer2_cluster.storage.device.device import DeviceError
 from hammer2_cluster.storage.tree.members import Members
@@ -19,7 +20,8 @@ def waiting_batches(members: Members, candidates: Collection[int]) -> frozenset[
         if node in candidates and device and found:
             with suppress(BadVolumeError, DeviceError, DamagedError, MemberError):  # a writer may have outrun it
                 view = SoftView(at_once(flushed_volume(device, node)))
-                unread = {part.batch_key for part in view.mark.unread} if view.batches and view.mark else set()
+                mark = view.mark if view.batches else None
+                unread = {part.batch_key for part in mark.unread} if isinstance(mark, Mark) else set()
                 readable = (batch for batch in view.batches if batch.key not in unread and batch.id != LOST_ID)
                 waiting.update((node, batch.id) for batch in readable if batch.space)
     return frozenset(waiting)

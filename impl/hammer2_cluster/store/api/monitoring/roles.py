@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.core.unknown import known
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.outbox.member import flushed_volume
 from hammer2_cluster.storage.device.device import Device, DeviceError
@@ -31,7 +32,9 @@ def read_roles(devices: Iterable[Device | None]) -> Roles | None:
             volume = at_once(flushed_volume(device, 0))
             view = View({0: volume})
             root = InodeData.read(at_once(view.replicas.inode(view.live)))
-            roles = Roles(root.pfs_nmasters, at_once(soft_members(view.replicas, view.live)))
+            roles = Roles(
+                root.pfs_nmasters, known(at_once(soft_members(view.replicas, view.live)), "a directory block")
+            )
             if not volume.unreadable:
                 return roles
     return None

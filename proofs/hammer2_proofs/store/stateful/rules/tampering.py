@@ -13,7 +13,7 @@ from typing import Final
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.errors import DivergedError, NoQuorumError, NoSpaceError
 from hammer2_cluster.storage.tree.layout import HEADER_BYTES, NODE_OFFSET, PROMISE_OFFSET, RECEIPT_OFFSET
-from hammer2_cluster.storage.tree.lineage import read_receipt
+from hammer2_cluster.storage.tree.lineage import Receipt, read_receipt
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.cluster import Cluster
@@ -137,7 +137,7 @@ class Tampering(Faults):
         images = [(backup if m == n else self.world.disk(m)).image.copy() for m in self.world.nodes]
         witness = self.world.disk(witnesses[0])
         receipt = at_once(read_receipt(peek(witness.image, NOTHING_CONFIRMED)))
-        has_receipt = receipt is not None and receipt.tid == witness.tid and receipt.nodes >> witnesses[0] & 1
+        has_receipt = isinstance(receipt, Receipt) and receipt.tid == witness.tid and receipt.nodes >> witnesses[0] & 1
         if has_receipt and not (self.history.damaged or witness.version.missing_snapshots):
             with suppress(NoQuorumError, NoSpaceError, DivergedError):
                 without_witnesses = [None if m in witnesses else image for m, image in enumerate(images)]

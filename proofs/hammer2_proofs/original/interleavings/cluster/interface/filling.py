@@ -15,7 +15,8 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.reference import Lock, NodeState, NoSpaceError, Phase, UnknownOutcomeError
 from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.inspection import engine_of
-from hammer2_cluster.replication.disks.tree_diff import content_of, entries_below
+from hammer2_cluster.replication.disks.tree_diff import entries_below
+from hammer2_cluster.storage.tree.volume import content_of
 from hammer2_proofs.original.interleavings.cluster.interface.clusters import ClusterInForm
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
     FILE,
