@@ -26,7 +26,7 @@ from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.inode_data import TABLE_AT
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES, UNIT_BYTES
 from hammer2_cluster.storage.tree.making import open_volume
-from hammer2_cluster.storage.tree.volume import Volume, entries_in
+from hammer2_cluster.storage.tree.volume import Volume, content_of, entries_in
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from tests.support.cluster_kit import Cluster, equal_nodes, nothing, tids_below
 from tests.support.journal import JournalingDevice, cut
@@ -100,7 +100,7 @@ def resynchronized(
 
 def tids_on(volume: Volume, entry: Entry) -> set[int]:
     """Return the stored tids of an entry's subtree, including those of block tables."""
-    below = entries_in(entry.type, at_once(tree_diff.content_of(volume, entry)))
+    below = entries_in(entry.type, at_once(content_of(volume, entry)))
     return {entry.mirror_tid}.union(*(tids_on(volume, one) for one in below))
 
 

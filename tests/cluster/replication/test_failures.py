@@ -27,7 +27,7 @@ from hammer2_cluster.storage.files.pfs import create_pfs
 from hammer2_cluster.storage.tree.blockref import Entry
 from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, header_offset
 from hammer2_cluster.storage.tree.making import format_volume
-from hammer2_cluster.storage.tree.volume import entries_in
+from hammer2_cluster.storage.tree.volume import content_of, entries_in
 from hammer2_cluster.storage.tree.volume_header import SECOND_COPIES, BadVolumeError, generations
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, BrefFlag, BrefType, PfsType
 from tests.support.cluster_kit import FAST, Cluster, equal_nodes, nothing
@@ -245,11 +245,11 @@ def corrupt(cluster: Cluster, n: int, kind: BrefType) -> None:
     assert isinstance(device, MemoryDevice)
 
     def below(entry: Entry) -> list[Entry]:
-        content = at_once(tree_diff.content_of(volume, entry))
-        return at_once(tree_diff.entries_below(partial(tree_diff.content_of, volume), entry.type, content))
+        content = at_once(content_of(volume, entry))
+        return at_once(tree_diff.entries_below(partial(content_of, volume), entry.type, content))
 
     def tables(entry: Entry) -> list[Entry]:
-        content = at_once(tree_diff.content_of(volume, entry))
+        content = at_once(content_of(volume, entry))
         return [below for below in entries_in(entry.type, content) if below.type == BrefType.INDIRECT]
 
     root = cluster.failures.root(n).entry()

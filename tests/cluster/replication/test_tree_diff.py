@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_cluster.core.unknown import UNKNOWN
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.disks.tree_diff import Path
@@ -13,6 +14,7 @@ from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.tree import lookup
 from hammer2_cluster.storage.tree.blockref import NO_CHECK, Entry
 from hammer2_cluster.storage.tree.chain import StoredChain
+from hammer2_cluster.storage.tree.volume import content_of
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefFlag, BrefType, Lookup
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import FILES
@@ -35,10 +37,10 @@ class Pair:
         self.missing = next(entry for entry in self.below(self.source.entry()) if self.is_missing(entry))
 
     def content(self, entry: Entry) -> bytes:
-        return at_once(tree_diff.content_of(self.source.volume, entry))
+        return at_once(content_of(self.source.volume, entry))
 
     def below(self, entry: Entry) -> list[Entry]:
-        read = partial(tree_diff.content_of, self.source.volume)
+        read = partial(content_of, self.source.volume)
         return at_once(tree_diff.entries_below(read, entry.type, self.content(entry)))
 
     def is_missing(self, entry: Entry) -> bool:
@@ -194,7 +196,7 @@ def test_unreadable_directory_has_no_listing() -> None:
     pair = Pair()
     where = pair.target.entry().offset
     pair.cluster.devices[2].faults.append(Fault(Kind.READ_ERROR, range(where, where + 1)))
-    assert at_once(tree_diff.elements_at(pair.target, ())) is None
+    assert at_once(tree_diff.elements_at(pair.target, ())) is UNKNOWN
 
 
 def test_corrupt_source_block_is_not_copied() -> None:

@@ -22,7 +22,8 @@ from hammer2_cluster.replication.resynchronization.node_steps import Interrupted
 from hammer2_cluster.replication.resynchronization.snapshot_copy import AtTarget, SnapshotCopy
 from hammer2_cluster.storage.device.device import ReadError
 from hammer2_cluster.storage.files.blocks import Gap, super_root_entry
-from hammer2_cluster.storage.files.replicas import Incomplete, Replicas, at_key, gaps_in, readable_part
+from hammer2_cluster.storage.files.replicas import Replicas, at_key, gaps_in, readable_part
+from hammer2_cluster.storage.files.view import has_unreadable_roots
 from hammer2_cluster.storage.tree import flush
 from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK, Entry, offset_of, pack
 from hammer2_cluster.storage.tree.chain import StoredChain
@@ -67,12 +68,7 @@ async def tid_if_unmountable(steps: NodeSteps) -> int | None:
     """Return the target's tid if it cannot read its root or its super-root. Raises BadVolumeError, DeviceError."""
     node = steps.target
     volume = await flushed_volume(deref(steps.failures.devices[node]), node)
-    replicas = Replicas.of({node: volume})
-    roots = await replicas.roots({node: super_root_entry(volume)}, 0)
-    if isinstance(roots, Incomplete):
-        return volume.header.mirror_tid
-    root = roots.get(dirhash(steps.failures.label))
-    return volume.header.mirror_tid if root and isinstance(await replicas.content(root), Unknown) else None
+    return volume.header.mirror_tid if await has_unreadable_roots(volume) else None
 
 
 async def give_up_version(steps: NodeSteps, poll: Callable[[], None]) -> None:

@@ -66,6 +66,14 @@ def copy_file(replicas: Replicas, file: Copies, write: Callable[[bytes], object]
     return at_once(copy())
 
 
+async def has_unreadable_roots(volume: Volume) -> bool:
+    """Return whether a node cannot read its live root, or a block of its super-root. No other node has those."""
+    replicas = Replicas.of({volume.hmp: volume})
+    if isinstance(roots := await replicas.roots({volume.hmp: super_root_entry(volume)}, 0), Incomplete):
+        return True
+    return dirhash(LABEL) in roots and isinstance(await replicas.content(roots[dirhash(LABEL)]), Unreadable)
+
+
 class View:
     """One version. It is valid until the next write to the volumes."""
 

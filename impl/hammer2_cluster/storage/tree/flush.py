@@ -282,7 +282,7 @@ async def _count(volume: Volume, old_entries: list[Entry]) -> None:
     volume.tables.clear()
     volume.holding.clear()
     volume.dying.clear()
-    if volume.has_leak and volume.content is Content.ANY_TREE:  # the store recounts in its resync, which may take long
+    if volume.has_leak and volume.frees_leaks:
         await _free_leaked_blocks(volume)
 
 

@@ -64,6 +64,8 @@ class Volume:
         """Whether a block was read, and was not what was written. Another node's copy can repair that."""
         self.has_leak = False
         """Whether a freed table could not be read, so that the blocks below it are still counted."""
+        self.frees_leaks = False
+        """Whether a flush then counts the whole tree anew. The store leaves that to its resync, as it may take long."""
         self.pfs: Final[dict[int, Pfs]] = {}
         """The mounted PFSs, by the key of their root under the super-root."""
         self.content = Content.FILES

@@ -244,7 +244,7 @@ def test_directory_block_is_not_taken_from_before_a_removal():
     neighbour = neighbour_of("file", disks[2])
     spoil(disks[0], neighbour, "directory")
     with opened(disks, 1) as cluster:
-        assert "file" not in cluster.names()
+        assert b"file" not in cluster.listing().sizes
         assert not cluster.listing().is_complete
 
 

@@ -41,7 +41,7 @@ def damaged(part):
     root, file = view.batches[0].root, view.find(b"file 0")
     entries = entries_in(BrefType.INODE, at_once(view.replicas.content(root)))
     blocks = {
-        "data": leading(at_once(view.replicas.children(file)).found[0]),
+        "data": leading(at_once(view.replicas.children(file))[0]),
         "inode": leading(file),
         "table": next(entry for entry in entries if entry.type == BrefType.INDIRECT),
         "root": leading(root),
@@ -135,7 +135,7 @@ def test_the_original_of_a_damaged_copy_stays(replacement):
         soft.put("copy", soft.get("original"))
         soft.remove("original") if replacement is None else soft.put("original", replacement)
     view = view_of(disks[SOFT_MASTER])
-    block = leading(at_once(view.replicas.children(view.find(b"copy"))).found[0])
+    block = leading(at_once(view.replicas.children(view.find(b"copy")))[0])
     disks[SOFT_MASTER].content[block.offset] ^= 1
     with opened(disks) as cluster:
         soft = cluster.soft(SOFT_MASTER)

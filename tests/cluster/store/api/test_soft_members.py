@@ -259,6 +259,10 @@ def test_damage_is_never_merged_and_never_overwritten(disks):
         with pytest.raises(h2.DamagedError, match="'draft'"):
             soft.merge()
         soft.put("draft", b"again")
+        with pytest.raises(h2.DamagedError, match="'file' wait"):
+            soft.merge()
+        assert (soft.pending(), cluster.names()) == (["file"], ["draft", "file"])
+        cluster.remove("file")
         [(name, copy)] = soft.merge()
         assert (name, cluster.get(copy), cluster.get("draft")) == ("file", b"soft", b"again")
 

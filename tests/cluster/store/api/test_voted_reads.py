@@ -12,7 +12,7 @@ from hammer2_cluster.original import locking
 from hammer2_cluster.storage.device.faults import FaultyDevice
 from hammer2_cluster.storage.device.response_times import ResponseTimes, slow_nodes
 from hammer2_cluster.storage.files import voted
-from hammer2_cluster.storage.files.blocks import Block
+from hammer2_cluster.storage.files.blocks import Unreadable
 from hammer2_cluster.storage.files.voted import Vote
 from hammer2_cluster.store.api.client import connection
 from hammer2_cluster.store.api.client.connection import Connection
@@ -161,7 +161,7 @@ def test_a_node_that_slows_down_during_a_download_is_left(devices, sources, slow
 
 @pytest.mark.parametrize(("unread", "promise"), [({0}, "the focus was read"), ({1}, "until one had a good")])
 def test_the_contract_refuses_a_source_that_was_not_next(unread, promise):
-    blocks = {node: Block(b"", is_good=node != 0) for node in {0, 1, 2} - unread}
+    blocks = {node: b"" if node else Unreadable() for node in {0, 1, 2} - unread}
     with pytest.raises(icontract.ViolationError, match=promise):
         voted.source_of(Vote(tid=1, focus=0, accepted=(0, 1)), holders=[0, 1, 2], slow=[], blocks=blocks)
 

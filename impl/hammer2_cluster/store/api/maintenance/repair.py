@@ -21,7 +21,7 @@ from hammer2_cluster.storage.device.frozen_queue import lost_views
 from hammer2_cluster.storage.files import kept
 from hammer2_cluster.storage.files.directory import about, printable, shown
 from hammer2_cluster.storage.files.replicas import Incomplete, readable_part
-from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.files.view import View, has_unreadable_roots
 from hammer2_cluster.storage.tree.layout import MAX_VOLUME_BYTES
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.members import NOT_THERE
@@ -171,9 +171,7 @@ class Repair:
                 reports.append(report._replace(why=AWAY))
             else:
                 why = about(f"node {node}", engine.why(node))
-                if engine.trouble[node] and node in engine.damaged_nodes():  # its root cannot be read
-                    why += "; replace the node"
-                elif node in engine.soft_types and engine.failures.causes.get(node) is Cause.FULL:
+                if node in engine.soft_types and engine.failures.causes.get(node) is Cause.FULL:
                     why += "; replace the node, which merges its soft writes first"
                 reports.append(report._replace(why=why))
         return reports
@@ -284,6 +282,8 @@ class Repair:
         for node, report in enumerate(reports):
             if report.in_step and (objection := result.objection(node)):
                 reports[node] = report._replace(in_step=False, why=objection)
+            if not reports[node].in_step and node in result.problems and self._has_unreadable_roots(node):
+                reports[node] = reports[node]._replace(why=f"{reports[node].why}; replace the node")
         not_replaced = self._not_replaced(result.checked)
         media = self._connection.media
         intact = [report.node for report in reports if report.in_step and report.node in not_replaced]
@@ -302,6 +302,12 @@ class Repair:
             why = "; ".join(filter(None, [f"its writes are not merged: {cause}", reports[number].why]))
             reports[number] = reports[number]._replace(in_step=False, why=why)
         return reports
+
+    def _has_unreadable_roots(self, node: int) -> bool:
+        """Its super-root may lead to files that no other node has, so only a user may give that up."""
+        connection = self._connection
+        volumes = readable_volume(connection.devices[node], node, connection.confirmed_tid())
+        return any(at_once(has_unreadable_roots(volume)) for volume in volumes.values())
 
     def _merge_all(self) -> dict[int, str]:
         """Merge the writes of the soft members, and return the cause of each failure. Raises UnavailableError."""
