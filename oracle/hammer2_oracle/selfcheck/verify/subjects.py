@@ -35,7 +35,7 @@ SHARES: Final = {
     ("interleavings", Subject.STORE): Share(
         ("--subject", "store"), 15, "The invariants hold in every order of offline writes and merges, in a model"
     ),
-    ("real-cluster", Subject.ORIGINAL): Share(("--subject", "original"), 310, second_opinion="longer sequences"),
+    ("real-cluster", Subject.ORIGINAL): Share(("--subject", "original"), 355, second_opinion="longer sequences"),
     ("real-cluster", Subject.STORE): Share(
         ("--subject", "store"), 10, "The real offline writes and merges keep the invariants in short runs"
     ),

@@ -82,7 +82,7 @@ STANDARD: Final[Sequence[Part]] = (
     DiskErrors.AIMED,
     DiskErrors.PAIRS,
     Trees.HISTORIES,
-    DiskErrors.REMOVALS,
+    DiskErrors.PROGRAMS,
 )
 DEEP: Final[Sequence[Part]] = (
     CompareRenumbering(World("MMM", writes=2, faults=2, half_copies=True)),
@@ -138,7 +138,7 @@ def summary(totals: Counter[str]) -> str:
     if totals["retries"]:
         results.append(f"{totals['retries']:,} losses of a quorum for which an operation waits")
     if totals["transactions"]:
-        results.append(f"{totals['transactions']:,} transactions and resyncs with an error at each access of a disk")
+        results.append(f"{totals['transactions']:,} transactions and sweeps with an error at each access of a disk")
     if totals["sequences"]:
         results.append(f"{totals['sequences']:,} short runs from prepared states")
     results += [

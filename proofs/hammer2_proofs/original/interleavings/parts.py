@@ -14,8 +14,10 @@ from hammer2_proofs.original.interleavings.cluster.interface.outcomes import Out
 from hammer2_proofs.original.interleavings.cluster.interface.statements import documented_outcomes
 from hammer2_proofs.original.interleavings.cluster.prepared import Prepared
 from hammer2_proofs.original.interleavings.cluster.retries import retries
+from hammer2_proofs.original.interleavings.cluster.sweeps import programs
+from hammer2_proofs.original.interleavings.cluster.sweeps.sweep import Sweep, sweeps_of
 from hammer2_proofs.original.interleavings.cluster.transactions import AIMED_TRANSACTIONS, Transaction, transactions
-from hammer2_proofs.original.interleavings.cluster.trees.faulty_resyncs import FaultyResync, any_changes, removals
+from hammer2_proofs.original.interleavings.cluster.trees.faulty_resyncs import any_changes
 from hammer2_proofs.original.interleavings.cluster.trees.histories import History
 from hammer2_proofs.original.interleavings.cluster.trees.search import (
     STARTS,
@@ -34,6 +36,7 @@ from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.pieces import NotPassed, drawn_and_rest
 
 RUNS_OF_A_PIECE: Final = 100
+SWEEPS_OF_A_PIECE: Final = 8
 ONE_IN: Final = 10
 """The sample has one in so many runs of a list. Of the disk errors, it has only the aimed ones."""
 HISTORIES: Final = 40
@@ -142,19 +145,19 @@ class Retries(NamedTuple):
 
 
 class DiskErrors(Enum):
-    """Transactions on one entry and resyncs of changed trees, in which each access of one disk fails in turn."""
+    """Transactions on one entry, short programs and resyncs of changed trees, in which each access fails in turn."""
 
     AIMED = "a write and a second use of its entry"
     PAIRS = f"a sample of the pairs of operations, seed {DEFAULT_SEED}"
     ALL_PAIRS = "each pair of operations, with each error and each state of the workers"
     TRIPLES = f"a sample of the triples of operations, seed {DEFAULT_SEED}"
-    REMOVALS = f"the resync of a deletion in each small tree, seed {DEFAULT_SEED}"
+    PROGRAMS = "commits, resyncs, restarts, snapshots, soft writes and merges"
     RESYNCS = f"the resyncs of a sample of the single changes, seed {DEFAULT_SEED}"
 
-    def cases(self) -> Sequence[Transaction] | Sequence[FaultyResync]:
-        """Return the transactions or the resyncs."""
-        if self is DiskErrors.REMOVALS:
-            return removals(DEFAULT_SEED)
+    def cases(self) -> Sequence[Transaction] | Sequence[Sweep]:
+        """Return the transactions or the sweeps."""
+        if self is DiskErrors.PROGRAMS:
+            return sweeps_of(programs.STANDARD)
         if self is DiskErrors.RESYNCS:
             return any_changes(DEFAULT_SEED, 60)
         if self is DiskErrors.AIMED:
@@ -277,9 +280,10 @@ def _split_runs(
     else:
         sample, rest = drawn_and_rest(runs, ONE_IN)
     ordered = sample + rest
+    size = SWEEPS_OF_A_PIECE if part is DiskErrors.PROGRAMS else RUNS_OF_A_PIECE
 
     def pieces(first: int, last: int) -> list[Piece]:
-        spans = ((start, min(start + RUNS_OF_A_PIECE, last)) for start in range(first, last, RUNS_OF_A_PIECE))
+        spans = ((start, min(start + size, last)) for start in range(first, last, size))
         return [
             Runs(f"{title}, runs {start + 1:,} to {end:,} of {len(runs):,}", total, ordered[start:end])
             for start, end in spans

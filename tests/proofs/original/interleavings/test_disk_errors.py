@@ -2,7 +2,6 @@
 
 import pytest
 
-from hammer2_cluster.core.errors import DamagedError
 from hammer2_cluster.reference import NodeState, StoreError
 from hammer2_cluster.reference.inspection import engine_of
 from hammer2_oracle.selfcheck.fuzz.machines import Turn
@@ -10,8 +9,6 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, parts, repairs
 from hammer2_proofs.original.interleavings.__main__ import STANDARD, subject_of
 from hammer2_proofs.original.interleavings.cluster.transactions import AIMED_TRANSACTIONS, Transaction, Workers
-from hammer2_proofs.original.interleavings.cluster.trees.faulty_resyncs import Case, FaultyResync
-from hammer2_proofs.original.interleavings.cluster.trees.model import ROOT
 from hammer2_proofs.original.interleavings.rules import DISK_ERRORS
 from tests.support.bug_kit import with_each_of_its_bugs
 
@@ -36,27 +33,6 @@ def test_a_bug_in_the_marks_is_found(bug):
     assert all(bug.shows in str(failure.error) for failure in failures)
     assert turn.failed
     exec(failures[0].program, {})  # noqa: S102 - our own output
-
-
-@pytest.mark.slow
-def test_a_resync_that_takes_a_failed_search_for_a_removal_is_found():
-    assert parts.DiskErrors.REMOVALS in STANDARD
-    with injected(
-        Edit("hammer2_cluster.replication.disks.tree_diff:remove_at", "_require_readable_parent(item)", "pass")
-    ):
-        failure = next(filter(None, (case.failure() for case in parts.DiskErrors.REMOVALS.cases())))
-        with pytest.raises(AssertionError, match="there is a stray element"):
-            exec(failure.program, {})  # noqa: S102 - our own output
-    exec(failure.program, {})  # noqa: S102 - our own output
-
-
-@pytest.mark.slow
-def test_one_failed_read_of_a_freed_table_leaks_nothing():
-    resync = FaultyResync(Case("a deep snapshot", lost=[[("snapshot", (ROOT,), "higher")]]), "read error")
-    assert resync.failure() is None
-    read = "await _read(volume, entry)"
-    with injected(Edit("hammer2_cluster.storage.tree.flush:_table_below", f"{read} or {read}", read)):
-        assert "each_block_counts_its_references" in str(resync.failure().error)
 
 
 def test_the_quick_run_has_the_aimed_transactions():
@@ -118,61 +94,6 @@ def test_the_mark_of_an_error_free_master_is_no_excuse(machine, monkeypatch):
         machine.modify(0)
     with pytest.raises(AssertionError, match="nodes 0 and 2 have different content"):
         machine.unlock(0)
-
-
-MISSED_SNAPSHOT = "fail(0); lock_directory(0); create(0, 9); snapshot(0); unlock(0); reconnect(0)"
-WITHOUT_REREADING = Edit("hammer2_cluster.storage.files.blocks:read_twice", "block.is_good", "True")
-
-
-def run(before, error, afterwards, times=1, masters=3):
-    machine = InterleavingMachine()
-    machine.start(Bounds(masters=masters, soft_masters=1, clients=1, extras=("entries", "operations", "disk_errors")))
-    with machine.cluster:
-        for call in (*before.split("; "), f"disk_error{error}", *afterwards.split("; "), "recover()"):
-            eval(f"machine.{call}", {"machine": machine})  # noqa: S307 - the text of the tests below
-            machine.check()
-            if call.startswith("disk_error"):
-                engine_of(machine.cluster).devices[error[0]].faults[-1].times = times
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("times", [1, 2, 3])
-@pytest.mark.parametrize("error", [(1, "read error", 23), (1, "corruption", 24)], ids=["unlisted", "uncopied"])
-def test_a_resync_loses_no_snapshot_that_its_source_fails_to_read(error, times):
-    run(MISSED_SNAPSHOT, error, "resync(0)", times)
-    stage = "hammer2_cluster.replication.resynchronization.snapshot_staging:stage_snapshots"
-    as_before = WITHOUT_REREADING, Edit(stage, "sources.failed_reads[sources.primary]", "False")
-    with injected(*as_before), pytest.raises(AssertionError, match="have the snapshots"):
-        run(MISSED_SNAPSHOT, error, "resync(0)", times)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("after", [18, 42, 79], ids=["false conflict", "unmerged write", "overwritten batch"])
-def test_one_failed_read_of_a_soft_write_has_no_lasting_effect(after):
-    program = "soft_write(0, 3)", (3, "read error", after), "soft_write(0, 3); merge(0, 3)"
-    run(*program)
-    guard = "hammer2_cluster.replication.resynchronization.old_version:OldVersion.keep_if_restored"
-    report = "hammer2_cluster.replication.outbox.member:Member._commit_batches"
-    as_before = Edit(guard, "batch.id != LOST_ID", "True"), Edit(report, "not merged.damage", "False")
-    with injected(WITHOUT_REREADING, *as_before), pytest.raises((AssertionError, DamagedError)):
-        run(*program)
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("kind", ["read error", "corruption"])
-def test_one_failed_read_of_the_only_master_causes_no_false_conflict(kind):
-    def merge_with_an_error_at_each_read():
-        for after in range(15):
-            run("soft_write(0, 1); merge(0, 1)", (0, kind, after), "soft_write(0, 1); merge(0, 1)", masters=1)
-
-    merge_with_an_error_at_each_read()
-    with injected(WITHOUT_REREADING), pytest.raises(AssertionError, match="which its writer saw"):
-        merge_with_an_error_at_each_read()
-
-
-@pytest.mark.slow
-def test_a_merge_reports_a_write_that_it_has_twice_failed_to_read():
-    run("soft_write(0, 3)", (3, "read error", 42), "soft_write(0, 3); merge(0, 3)", times=2)
 
 
 @pytest.mark.parametrize("after", range(3))

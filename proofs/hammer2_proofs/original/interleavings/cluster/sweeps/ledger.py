@@ -10,8 +10,8 @@ from hammer2_cluster.replication.errors import (
     NotFoundError,
     UnknownOutcomeError,
 )
+from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Striker
 from hammer2_proofs.original.interleavings.invariants import violation
-from hammer2_proofs.sweeps.striking import Striker
 
 NOT_ABSENT: Final = "no_failed_access_loses_or_revives_data"
 SERVES: Final = "a_sound_quorum_serves_every_request"

@@ -5,5 +5,5 @@ In reading order:
 - ``striking``: the ways in which an access fails.
 - ``ledger``: the files and snapshots that the cluster may have.
 - ``sweep``: the runs of one program.
-- ``reference`` and ``store``: the programs. The step ``real-cluster`` runs the first, and this package's command both.
+- ``programs``: those of the reference. ``hammer2_proofs.store.sweeps`` has those of the store.
 """

@@ -20,10 +20,10 @@ from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_proofs.original.interleavings.cluster.sweeps.ledger import Ledger, Version, require_no_conflict
+from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Striker
 from hammer2_proofs.original.interleavings.invariants import HEALING, violation
 from hammer2_proofs.store.stateful.simulator.images import Image
-from hammer2_proofs.sweeps.ledger import Ledger, Version, require_no_conflict
-from hammer2_proofs.sweeps.striking import Striker
 from hammer2_spec.vocabulary import SET_COUNT, PfsType
 
 SEVERAL: Final = SET_COUNT
@@ -302,6 +302,18 @@ def _prepared(name: str, snapshots: int, masters: int) -> tuple[list[Image], Ver
     run.heal()
     PROGRAMS[name].prepare(run)
     return images, run.ledger.versions[0]
+
+
+STANDARD: Final = (
+    OnStore("commit", 0, masters=1),
+    OnStore("snapshots", 1, masters=1),
+    OnStore("read", SEVERAL, masters=1),
+    OnStore("resync", 1),
+    OnStore("compaction", 0, masters=1),
+    OnStore("soft write", 0, masters=1, node=1),
+    OnStore("second merge", 0, masters=1),
+)
+"""Each kind of call, and each first state. On one master, no other copy hides a wrong conclusion."""
 
 
 def all_programs() -> list[OnStore]:

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
+from hammer2_proofs.original.interleavings.cluster.sweeps.striking import FLIPS, Strike, Striker
 from hammer2_proofs.original.interleavings.failures import Failure, failure_of
-from hammer2_proofs.sweeps.striking import FLIPS, Strike, Striker
 
 STANDARD_STRIKES: Final = (Strike.ONCE, Strike.TWICE, Strike.FOR_GOOD, Strike.FLIP)
 
@@ -22,6 +22,9 @@ class Sweep(NamedTuple):
 
     program: Program
     strike: Strike
+
+    def __str__(self) -> str:
+        return f"each access of {self.program!r} {self.strike}"
 
     def places(self) -> list[int]:
         """Run the program without a fault, and return the numbers of the accesses that this one can strike."""

@@ -13,9 +13,9 @@ from hammer2_cluster.reference.disk import Image
 from hammer2_cluster.reference.inspection import ClusterOnImages, StrictCluster, disks_of, engine_of, miscounts_of
 from hammer2_cluster.replication.errors import NoQuorumError, UnknownOutcomeError
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
+from hammer2_proofs.original.interleavings.cluster.sweeps.ledger import Ledger, Version, require_no_conflict
+from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Striker
 from hammer2_proofs.original.interleavings.invariants import HEALING, violation
-from hammer2_proofs.sweeps.ledger import Ledger, Version, require_no_conflict
-from hammer2_proofs.sweeps.striking import Striker
 from hammer2_spec.vocabulary import SET_COUNT, PfsType
 
 SEVERAL: Final = SET_COUNT
@@ -285,6 +285,23 @@ def _prepared(name: str, snapshots: int, masters: int) -> tuple[list[Image], Ver
         run.heal()
         PROGRAMS[name].prepare(run)
         return [disk.durable for disk in disks_of(cluster)], run.ledger.versions[0]
+
+
+STANDARD: Final = (
+    OnReference("commit", 0, masters=1),
+    OnReference("snapshots", 1, masters=1),
+    OnReference("missed deletion", 1),
+    OnReference("missed deletion", SEVERAL, masters=1, node=1),
+    OnReference("missed snapshot", 1),
+    OnReference("missed snapshot", 1, node=1),
+    OnReference("lost snapshot", 0),
+    OnReference("restart", 0, masters=1),
+    OnReference("restart", SEVERAL),
+    OnReference("soft write", 0, masters=1, node=1),
+    OnReference("merge", 0, masters=1),
+    OnReference("second merge", 0, masters=1),
+)
+"""Each program, and each first state. On one master, no other copy hides a wrong conclusion."""
 
 
 def all_programs() -> list[OnReference]:
