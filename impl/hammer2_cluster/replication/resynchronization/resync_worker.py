@@ -85,6 +85,11 @@ class SynchronizationThread:
         return self._resync.progress
 
     @property
+    def checked_bytes(self) -> int:
+        """How much it has read to find out what its node can do without."""
+        return self._resync.reclaimer.checked_bytes
+
+    @property
     def removed_snapshots(self) -> Sequence[bytes]:
         """The labels of the snapshots that the node has dropped to free space."""
         return self._resync.removed_snapshots

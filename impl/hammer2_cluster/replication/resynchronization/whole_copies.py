@@ -1,6 +1,6 @@
 """Find the PFSs of which another node has every block, before the target of a resync does without its own."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import replace
 from functools import partial
 
@@ -8,7 +8,7 @@ from hammer2_cluster.core.errors import UnavailableError
 from hammer2_cluster.replication.resynchronization.node_steps import NodeSteps
 from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.storage.device.queued import queue_of
-from hammer2_cluster.storage.files.blocks import Read, Unreadable
+from hammer2_cluster.storage.files.blocks import Block, Read, Unreadable
 from hammer2_cluster.storage.files.pfs import Root
 from hammer2_cluster.storage.files.replicas import Replicas, readable_part
 from hammer2_cluster.storage.tree.blockref import Entry
@@ -16,15 +16,22 @@ from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.volume import Volume, entries_in
 
 
-async def durable_roots(steps: NodeSteps, node: int, keys: Collection[int]) -> list[Root]:
+async def durable_roots(
+    steps: NodeSteps, node: int, keys: Collection[int], count: Callable[[int], None] = lambda _: None
+) -> list[Root]:
     """Return those PFSs of which a node can read every block, and which it would still have after a power loss.
 
-    Each block is a step of its own, so writes go on meanwhile. A node that fails has none.
+    Each block is a step of its own, so writes go on meanwhile. ``count`` gets its size. A node that fails has none.
     """
     source = Sources(replace(steps), node, {})  # a copy of the steps, so that it has a pin of its own
+
+    async def read(node: int, entry: Entry) -> Block:
+        count(entry.length)
+        return await source.read_quietly(node, entry)
+
     try:
         volume = await source.pin_primary()
-        roots = await _whole_roots(source.read_quietly, node, source.super_root, keys)
+        roots = await _whole_roots(read, node, source.super_root, keys)
         return roots if await steps.at(node, partial(_is_durable, steps, volume)) else []
     except UnavailableError:
         return []

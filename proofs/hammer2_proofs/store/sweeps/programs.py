@@ -8,15 +8,18 @@ from contextlib import contextmanager, suppress
 from functools import cache, partial
 from hashlib import shake_128
 from typing import Final, NamedTuple
+from unittest.mock import patch
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.replication.errors import ClusterError, NoSpaceError
+from hammer2_cluster.replication.errors import ClusterError, NoQuorumError, NoSpaceError
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.storage.files.view import View, names_in
 from hammer2_cluster.storage.tree.images import unique_id
 from hammer2_cluster.storage.tree.layout import MIN_VOLUME_BYTES, RESERVED_BYTES
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import Connection, peek
+from hammer2_cluster.store.api.client.soft_access import ConnectedMember
+from hammer2_cluster.store.api.client.space import compact_nodes
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.api.storage.media import Devices
@@ -48,6 +51,7 @@ class _Run:
         self.has_soft_master: Final = has_soft_master
         self.lagging: Final = 0 if self.has_spare_master else self.last
         self._cluster: Cluster | None = None
+        self.connection: Connection | None = None
 
     @property
     def cluster(self) -> Cluster:
@@ -56,7 +60,8 @@ class _Run:
     @contextmanager
     def opened(self, without: Collection[int] = ()) -> Iterator[None]:
         present = [None if node in without else device for node, device in enumerate(self.media.devices)]
-        with Cluster(Connection(Devices(present) if without else self.media), auto_resync=False) as self._cluster:
+        self.connection = Connection(Devices(present) if without else self.media)
+        with Cluster(self.connection, auto_resync=False) as self._cluster:
             yield
 
     def call(self, call: Callable[[], object], effect: Callable[[Version], Version] = lambda same: same) -> bool:
@@ -181,9 +186,14 @@ def _fragment(run: _Run) -> None:
         run.edit(dict.fromkeys(name for number, name in enumerate(names) if number % 2))
 
 
-def _put_a_large_file(run: _Run) -> None:
-    data = _content(b"huge", 3 * _FRAGMENT_BYTES)
-    run.ledger.call(partial(run.cluster.put, "huge", data), lambda old: old.with_files({b"huge": data}), may_fail=True)
+def _compact(run: _Run) -> None:
+    """A put does this if its file does not fit."""
+
+    def compact() -> None:
+        if not compact_nodes(deref(run.connection)):
+            raise NoSpaceError("no node is fragmented")
+
+    run.ledger.call(compact, may_fail=True)
 
 
 def _write_softly(run: _Run) -> None:
@@ -206,23 +216,14 @@ def _save_again(run: _Run) -> None:
 
 
 def _undo_a_merge(run: _Run) -> None:
-    """The masters have taken the soft writes, and have then undone two. The node knows of neither."""
+    """The masters have taken the soft writes, and have then undone two. The node knows of neither, and writes on."""
     _write_softly(run)
-    with run.opened():
-        member = run.cluster.soft(run.last)
-        before = run.images[run.last].chunks
-        sync = run.images[0].sync
-
-        async def freeze_the_member() -> None:
-            frozen.append(before.copy())
-            await sync()
-
-        frozen: list[dict[int, bytes]] = []
-        vars(run.images[0])["sync"] = freeze_the_member
-        member.merge()
+    with run.opened(), patch.object(ConnectedMember, "_follow", side_effect=NoQuorumError("the link is lost")):
+        run.merge()
+    with run.opened(without=[run.last]):
         run.edit({b"draft": None, b"small": b"small"})
-    before.clear()
-    before.update(frozen[0])
+    with run.opened():
+        run.edit({b"later": b"later"}, run.cluster.soft(run.last))
 
 
 def _merge(run: _Run) -> None:
@@ -242,7 +243,7 @@ PROGRAMS: Final = {
     "read": _Script(_miss_changes, _read, PfsType.SLAVE),
     "resync": _Script(_miss_changes, _resync, PfsType.SLAVE),
     "replace": _Script(_nothing, _replace, PfsType.SLAVE),
-    "compaction": _Script(_fragment, _put_a_large_file),
+    "compaction": _Script(_fragment, _compact),
     "soft write": _Script(_write_softly, _save_again, PfsType.SOFT_MASTER),
     "merge": _Script(_write_softly, _merge, PfsType.SOFT_MASTER),
     "second merge": _Script(_undo_a_merge, _merge, PfsType.SOFT_MASTER),

@@ -19,6 +19,8 @@ STEPS_PER_BLOCK: Final = 20
 STEPS_AT_CLOSE: Final = 20_000
 _SKIPS_PER_STEP: Final = 10
 """A pass compares every entry of the directory, which is cheaper than a step."""
+_CHECKED_BYTES_PER_STEP: Final = 1 << 14
+"""Checking a large block on another node takes one round, and about as long as some steps of a copy."""
 _DONE: Final = object()
 
 
@@ -48,17 +50,20 @@ class Pacer:
     def catch_up(self, engine: Engine[Inline], steps: int, seconds: float = math.inf) -> None:
         """Run the workers until they are done, or have used these limits. An overrun is charged to later calls."""
 
-        def skipped() -> int:
-            return sum(worker.progress.skipped for worker in engine.watchers)
+        def further_steps() -> float:
+            return sum(
+                worker.progress.skipped / _SKIPS_PER_STEP + worker.checked_bytes / _CHECKED_BYTES_PER_STEP
+                for worker in engine.watchers
+            )
 
         steps_left = steps - self._debt
         end = host.now() + seconds
         rounds = engine.runner.rounds()
         self.has_deferred_work = True
         while steps_left > 0 and self.has_deferred_work and host.now() < end:
-            skipped_before = skipped()
+            before = further_steps()
             self.has_deferred_work = next(rounds, _DONE) is not _DONE
-            steps_left -= 1 + max(0, skipped() - skipped_before) / _SKIPS_PER_STEP
+            steps_left -= 1 + max(0, further_steps() - before)
         self._debt = max(0, -steps_left)
 
 

@@ -57,7 +57,7 @@ class Ledger:
         except (DivergedError, ExistsError, NotFoundError) as error:
             raise violation(NOT_ABSENT, f"a call has the wrong answer {error!r}") from error
         except ClusterError as error:
-            if not (may_fail and self._striker and self._striker.struck):
+            if not (may_fail and self._striker and self._striker.excuses_errors):
                 raise violation(SERVES, f"a call raises {error!r}") from error
             if isinstance(error, UnknownOutcomeError):
                 self.versions += after

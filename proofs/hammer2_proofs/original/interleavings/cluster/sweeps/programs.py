@@ -157,7 +157,7 @@ def _change_snapshots(run: _Run) -> None:
 
 def _miss_a_deletion(run: _Run) -> None:
     run.cluster.fail(run.lagging)
-    run.edit({FILE_NAME: b"new", b"filler 0": None})
+    run.edit({FILE_NAME: b"new", b"filler 0": None, b"filler 3": None})  # one is in an indirect block
     run.delete_a_snapshot()
 
 

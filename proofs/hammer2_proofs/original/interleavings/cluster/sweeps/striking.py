@@ -45,6 +45,11 @@ class Striker:
         self.struck: Access | None = None
         self.has_bad_sector = False
 
+    @property
+    def excuses_errors(self) -> bool:
+        """Whether a fault has struck, and the faults have not ended."""
+        return self.struck is not None and (self._is_counting or self.has_bad_sector)
+
     def start(self, disks: Mapping[int, Device]) -> None:
         """Begin to count the accesses of these disks."""
         self._is_counting = True
