@@ -38,6 +38,7 @@ def test_a_standard_sweep_finds_each_fault(bug):
         (Strike.ONCE, "good error good good good good"),
         (Strike.TWICE, "good error error good good good"),
         (Strike.FOR_GOOD, "good error good error good good"),
+        (Strike.OFTEN, "good error error error good error"),
         (Strike.FLIP, "good wrong good good good good"),
         (Strike.FLIP_TWICE, "good wrong wrong good good good"),
     ],

@@ -69,6 +69,16 @@ class AfterLoss(IntFlag):
     """No file was there before the lost write."""
 
 
+class StoredWrite(NamedTuple):
+    """A write of a batch, or a table of writes that cannot be read. Its inode is read once, so all fields agree."""
+
+    name: bytes
+    """It is made up if it is unknown."""
+    keys: Range
+    file: Copies | Unknown
+    inode: InodeData | Unknown
+
+
 class Batch(NamedTuple):
     """The root of a batch."""
 
@@ -280,19 +290,21 @@ class SoftView(View):
                     if at_once(self.replicas.name(file)) in (name, UNNAMED + b"%x" % entry.key):
                         yield batch, file
 
-    def writes_in(self, batch: Batch) -> Iterator[tuple[bytes, Range, Copies | Unknown]]:
-        """Yield the name, keys and inode of each write of a batch. A lost table has a made-up name."""
+    def writes_in(self, batch: Batch) -> Iterator[StoredWrite]:
+        """Yield the writes of a batch. Those to one name come in their order."""
         for first, last in sorted(batch.ranges):
             lost_root = Incomplete({}, [Gap(first, last, self.node, 0)])
             files = at_once(self.replicas.children(batch.root, first, last)) if batch.root else lost_root
             for gap in gaps_in(files):
-                yield b"%s-%d" % (name_of_gap(gap), batch.key), (gap.first, gap.last), UNKNOWN
+                yield StoredWrite(b"%s-%d" % (name_of_gap(gap), batch.key), (gap.first, gap.last), UNKNOWN, UNKNOWN)
             for key, file in readable_part(files).items():
                 if leading(file).mirror_tid & SOFT_WRITE:
-                    yield self._name_of(batch, file), (key, key), file
+                    inode = self.inode_of(file)
+                    name = self._lost_name(batch, file) if isinstance(inode, Unknown) else inode.name
+                    yield StoredWrite(name, (key, key), file, inode)
 
-    def _name_of(self, batch: Batch, file: Copies) -> bytes:
-        """Return the name of a write. If that is lost, a later write that gives this one up has it."""
+    def _lost_name(self, batch: Batch, file: Copies) -> bytes:
+        """Return the name of a write whose inode is unknown. A later write that gives this one up has it too."""
         name = at_once(self.replicas.name(file))
         key = leading(file).key
         if name != UNNAMED + b"%x" % key:
@@ -314,7 +326,7 @@ class SoftView(View):
 
     def pending_names(self) -> list[bytes]:
         """Return the sorted names that have a pending write or removal."""
-        return sorted({name for batch in self.pending for name, _, _ in self.writes_in(batch)})
+        return sorted({write.name for batch in self.pending for write in self.writes_in(batch)})
 
     def digest_of(self, file: Copies, inode: InodeData) -> bytes:
         """Return the digest of a write. Those of releases up to 0.6.0 have to be read for that."""
@@ -373,11 +385,11 @@ class SoftView(View):
         sizes, damaged_names, is_complete = super().listing(label)
         damaged = {*damaged_names}
         for batch in self.pending if label in (None, LABEL) else ():
-            for name, _, file in self.writes_in(batch):
+            for name, _, file, inode in self.writes_in(batch):
                 sizes.pop(name, None)
                 damaged.discard(name)
                 is_complete &= not isinstance(file, Unknown)
-                if isinstance(inode := self.inode_of(file), Unknown) or inode.type == SUPERSEDED:
+                if isinstance(inode, Unknown) or inode.type == SUPERSEDED:
                     damaged.add(name)
                 elif inode.type != WHITEOUT:
                     sizes[name] = inode.size

@@ -15,6 +15,7 @@ from hammer2_cluster.replication.outbox.batches import (
     AfterLoss,
     Batch,
     SoftView,
+    StoredWrite,
     pieces_of,
 )
 from hammer2_cluster.replication.outbox.digests import NO_FILE, UNREADABLE, outline_of, stamp_of, summary_of
@@ -116,7 +117,7 @@ async def merge_into(filesystem: Filesystem, source: SoftView, last_id: bytes | 
         await write_mark(filesystem, source.node, mark)
     lost = {*plan.unread.values()}
     for batch in later:
-        names = {name for name, _, _ in source.writes_in(batch)}
+        names = {write.name for write in source.writes_in(batch)}
         lost = lost | names if batch.id == LOST_ID else lost - names
     conflicts = mark.conflicts if sealed else ()
     damage = _damage(source, lost, {*plan.waiting.values()}) or _damage_at_quorum(source, {*plan.uncompared.values()})
@@ -159,8 +160,8 @@ def _damage(source: SoftView, lost: Collection[bytes], waiting: Collection[bytes
 async def _writes_by_name(source: SoftView, batches: Sequence[Batch]) -> dict[bytes, list[_SoftWrite]]:
     writes = defaultdict[bytes, list[_SoftWrite]](list)
     for batch in batches:
-        for name, keys, file in source.writes_in(batch):
-            _follow(writes[name], await _read_write(source, batch.id, Unread(batch.key, *keys), file))
+        for stored in source.writes_in(batch):
+            _follow(writes[stored.name], await _read_write(source, batch, stored))
     return writes
 
 
@@ -173,10 +174,12 @@ def _follow(writes: list[_SoftWrite], write: _SoftWrite) -> None:
     writes.append(write)
 
 
-async def _read_write(source: SoftView, batch_id: bytes, place: Unread, file: Copies | Unknown) -> _SoftWrite:
+async def _read_write(source: SoftView, batch: Batch, stored: StoredWrite) -> _SoftWrite:
+    _, keys, file, inode = stored
+    batch_id, place = batch.id, Unread(batch.key, *keys)
     if isinstance(file, Unknown):
         return _SoftWrite(Write(UNREADABLE, place), batch_id, place)  # no write replaces a table
-    if isinstance(inode := source.inode_of(file), Unknown):
+    if isinstance(inode, Unknown):
         return _SoftWrite(Write(UNREADABLE, place), batch_id, place, is_lost=True)
     base = None if inode.pfs_clid == NO_FILE else inode.pfs_clid
     write = _SoftWrite(

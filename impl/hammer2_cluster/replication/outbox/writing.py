@@ -272,8 +272,8 @@ def free_writes_of_parentless_batches(volume: Volume, view: SoftView) -> None:
     next_bases: dict[bytes, bytes] = {}
     for batch in reversed(view.batches) if any(batch.parent is None for batch in view.batches[:-1]) else ():
         entries = {}
-        for name, _, file in reversed([*view.writes_in(batch)]):
-            if isinstance(file, Unknown) or isinstance(inode := view.inode_of(file), Unknown):
+        for name, _, file, inode in reversed([*view.writes_in(batch)]):
+            if isinstance(file, Unknown) or isinstance(inode, Unknown):
                 next_bases.clear()  # it may be a write to any name
             else:
                 if inode.size and name in next_bases and next_bases[name] == view.hash_of(file):
@@ -311,9 +311,9 @@ def give_up(volume: Volume, view: SoftView, name: bytes, new_id: Callable[[], by
         await _sync(volume)
 
     for batch in view.pending if name.startswith(UNNAMED) else ():
-        for entry_name, keys, file in view.writes_in(batch):
-            if entry_name == name and isinstance(view.inode_of(file), Unknown):
-                at_once(remove(batch, *keys))
+        for lost in view.writes_in(batch):
+            if lost.name == name and isinstance(lost.inode, Unknown):
+                at_once(remove(batch, *lost.keys))
                 return True
     return False
 

@@ -54,6 +54,7 @@ class SynchronizationThread:
         self.has_given_up = False
         """Whether it waits for new activity before it retries."""
         self._activity_at_failure: tuple[object, ...] = ()
+        self._activity_at_new_roots: tuple[object, ...] = ()
         self.is_at_work = False
         self.is_remounting = False
         """Whether it uses the disk itself, and not through steps at the node."""
@@ -134,11 +135,14 @@ class SynchronizationThread:
 
     async def _give_up_unreadable_version(self) -> bool:
         """Give the node new roots if it cannot read its own, and the others can do without. Return whether it has."""
+        if self._activity_at_new_roots == self._activity():  # those are unreadable too, so a second try would never end
+            return False
         reclaimer = self._resync.reclaimer
         with suppress(DeviceError, BadVolumeError, UnavailableError):
             if await reclaimer.may_give_up_unreadable_version() and self._may_go_on():
                 self._failures.disconnected(self._target, Cause.READ)
                 await reclaimer.give_up_version(check_deadline)
+                self._activity_at_new_roots = self._activity()
                 return True
         return False
 

@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import partial
 
 from hammer2_cluster.core.errors import UnavailableError
+from hammer2_cluster.replication.failure.failures import ROOT
 from hammer2_cluster.replication.resynchronization.node_steps import NodeSteps
 from hammer2_cluster.replication.resynchronization.sources import Sources
 from hammer2_cluster.storage.device.queued import queue_of
@@ -12,6 +13,7 @@ from hammer2_cluster.storage.files.blocks import Block, Read, Unreadable
 from hammer2_cluster.storage.files.pfs import Root
 from hammer2_cluster.storage.files.replicas import Replicas, readable_part
 from hammer2_cluster.storage.tree.blockref import Entry
+from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.volume import Volume, entries_in
 
@@ -27,7 +29,10 @@ async def durable_roots(
 
     async def read(node: int, entry: Entry) -> Block:
         count(entry.length)
-        return await source.read_quietly(node, entry)
+        block = await source.read_quietly(node, entry)
+        if isinstance(block, Unreadable) and steps.chains.content is Content.ANY_TREE:  # a store scrubs in its resync
+            steps.failures.cannot_be_read(node, ROOT)
+        return block
 
     try:
         volume = await source.pin_primary()

@@ -109,10 +109,10 @@ class View:
     def labels(self) -> list[bytes]:
         """Return the labels of the snapshots, sorted. Raises DamagedError if the list is in doubt."""
         labels = self.readable_labels()
-        if self.catalog.unknown:
+        if self.catalog.unknown or self.catalog.nameless:
             raise DamagedError(
                 "the list of snapshots cannot be read on any node present; "
-                f"of these, copies were found: {', '.join(map(shown, labels)) or 'none'}"
+                f"these were found: {', '.join(map(shown, labels)) or 'none'}"
             )
         return labels
 

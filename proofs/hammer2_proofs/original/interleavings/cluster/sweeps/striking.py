@@ -16,12 +16,14 @@ class Strike(StrEnum):
     """The disk's next read fails too, or after a write or sync, the next of those."""
     FOR_GOOD = "fails for good"
     """The block cannot be read until it is written again, or the disk takes no more writes."""
+    OFTEN = "fails six times"
+    """This outlasts several second reads, so a later read of the same block can succeed."""
     FLIP = "is flipped"
     FLIP_TWICE = "is flipped twice"
 
 
 FLIPS: Final = (Strike.FLIP, Strike.FLIP_TWICE)
-_TIMES: Final = {Strike.TWICE: 2, Strike.FLIP_TWICE: 2}
+_TIMES: Final = {Strike.TWICE: 2, Strike.OFTEN: 6, Strike.FLIP_TWICE: 2}
 
 
 class Access(NamedTuple):
