@@ -9,6 +9,7 @@ from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.inspection import disks_of
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings.cluster.interface.elements import find, make_block, make_inode, super_root
+from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Strike, Striker
 from tests.support.reference_kit import assert_healthy
 
 pytestmark = pytest.mark.slow
@@ -171,6 +172,21 @@ def test_two_holders_of_five_are_too_few_to_give_up_a_version():
         cluster.reconnect(3)  # its disk is empty, so it can make the majority
         assert cluster.resync(4)
         assert cluster.nodes[4].data == b"new"
+
+
+def test_a_bad_sector_on_a_holder_does_not_keep_a_full_master_out():
+    def resync_beside(striker):
+        with ReferenceCluster(3) as cluster:
+            miss_a_rewrite(cluster, 2)
+            cluster.reconnect(2)
+            striker.start({1: disks_of(cluster)[1]})
+            assert cluster.resync(2)
+            assert cluster.nodes[2].data == b"new"
+            return striker.accesses
+
+    accesses = resync_beside(Striker(Strike.FOR_GOOD, None))
+    resync_beside(striker := Striker(Strike.FOR_GOOD, len(accesses) - 1))
+    assert striker.struck.is_read
 
 
 def test_a_master_without_a_version_is_never_read_and_lets_the_cluster_lose_another(cluster):

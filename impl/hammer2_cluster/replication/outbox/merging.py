@@ -161,17 +161,11 @@ async def _writes_by_name(source: SoftView, batches: Sequence[Batch]) -> dict[by
     writes = defaultdict[bytes, list[_SoftWrite]](list)
     for batch in batches:
         for stored in source.writes_in(batch):
-            _follow(writes[stored.name], await _read_write(source, batch, stored))
+            write, earlier = await _read_write(source, batch, stored), writes[stored.name]
+            if write.after_loss & AfterLoss.GIVES_IT_UP and earlier and earlier[-1].is_lost:
+                earlier.pop()
+            earlier.append(write)
     return writes
-
-
-def _follow(writes: list[_SoftWrite], write: _SoftWrite) -> None:
-    """Add a write to those of its name. A writer who could not read the last one has decided about its loss."""
-    if write.after_loss & AfterLoss.GIVES_IT_UP and writes and writes[-1].is_lost:
-        writes.pop()
-    if write.after_loss & AfterLoss.CREATES and not writes:
-        write = write._replace(rule_input=write.rule_input._replace(base=None))
-    writes.append(write)
 
 
 async def _read_write(source: SoftView, batch: Batch, stored: StoredWrite) -> _SoftWrite:
@@ -220,6 +214,8 @@ async def _plan(
         except DamagedError:
             uncompared.update((write.place, name) for write in writes)
             continue
+        if present is None and writes[0].after_loss & AfterLoss.CREATES:  # the write that created the file is gone
+            writes[0] = writes[0]._replace(rule_input=writes[0].rule_input._replace(base=None))
         while True:  # leaving a write out uncovers the one that it has replaced
             results = verdicts([write.rule_input for write in writes], present, is_restored=is_restored)
             needed = [

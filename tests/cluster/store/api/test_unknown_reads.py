@@ -125,6 +125,22 @@ def test_a_put_keeps_another_writers_save_that_it_cannot_read(part):
         assert files_of(cluster) == {"file": data(1), copy: b"unaware"}
 
 
+def test_a_save_keeps_its_base_if_it_cannot_read_the_merged_write_before_it():
+    disks = new_disks()
+    with opened(disks) as cluster:
+        cluster.soft(SOFT_MASTER).put("file", b"first")
+        merge_without_following(cluster)
+    faulty = [*map(FaultyDevice, disks)]
+    inode = leading(view_of(disks[SOFT_MASTER]).find(b"file")).offset
+    with opened(faulty) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.get("file")
+        faulty[SOFT_MASTER].faults.append(Fault(Kind.READ_ERROR, range(inode, inode + 1)))
+        soft.put("file", b"second")
+        faulty[SOFT_MASTER].faults.clear()
+        assert (soft.merge(), files_of(cluster)) == ([], {"file": b"second"})
+
+
 def test_giving_up_one_table_of_writes_keeps_another_that_cannot_be_read_meanwhile():
     disks = new_disks()
     with opened(disks) as cluster:

@@ -10,6 +10,7 @@ from hammer2_proofs.original.interleavings import Bounds, InterleavingMachine, p
 from hammer2_proofs.original.interleavings.__main__ import STANDARD, subject_of
 from hammer2_proofs.original.interleavings.cluster.transactions import AIMED_TRANSACTIONS, Transaction, Workers
 from hammer2_proofs.original.interleavings.rules import DISK_ERRORS
+from hammer2_proofs.original.interleavings.subject import Step
 from tests.support.bug_kit import with_each_of_its_bugs
 
 
@@ -94,6 +95,43 @@ def test_the_mark_of_an_error_free_master_is_no_excuse(machine, monkeypatch):
         machine.modify(0)
     with pytest.raises(AssertionError, match="nodes 0 and 2 have different content"):
         machine.unlock(0)
+
+
+def test_a_node_whose_worker_has_given_up_casts_no_vote_and_heals():
+    def error(node, kind, after=0):
+        return Step.of("disk_error", node=node, kind=kind, after=after, paused=False)
+
+    def lock(client):
+        return Step.of("lock_directory", client=client, shared=False)
+
+    def resync(node):
+        return Step.of("resync", node=node, halfway=False)
+
+    machine = InterleavingMachine()
+    extras = ("entries", "read_only", "disk_errors")
+    machine.start(
+        Bounds(
+            masters=2,
+            soft_masters=1,
+            soft_slaves=1,
+            clients=3,
+            writes=9,
+            faults=9,
+            phases=(),
+            extras=extras,
+            crash_seed=534,
+        )
+    )
+    steps = [
+        lock(1),
+        error(0, "read error", 1),
+        Step.of("create", client=1, entries=2),
+        error(0, "write error", 1),
+        lock(0),
+    ]
+    steps += [error(0, "write error", 1), resync(0), error(3, "corruption"), Step.of("lock_read_only", client=0)]
+    steps += [Step.of("unlock", client=0), error(0, "write error", 1), resync(3), error(0, "write error"), lock(1)]
+    assert isinstance(machine.replay(steps), list)
 
 
 @pytest.mark.parametrize("after", range(3))
