@@ -394,3 +394,12 @@ class SoftView(View):
                 elif inode.type != WHITEOUT:
                     sizes[name] = inode.size
         return Listing(dict(sorted(sizes.items())), sorted(damaged), is_complete)
+
+    def names(self, label: bytes | None = None) -> list[bytes]:
+        """See ``View.names``. A damaged entry may be a pending removal, so its name is unknown too."""
+        sizes, damaged, _ = self.listing(label)
+        if damaged:
+            raise DamagedError(
+                f"node {self.node} cannot read its entry {shown(damaged[0])}; run resync, or {self.remedy}"
+            )
+        return [*sizes]

@@ -75,7 +75,7 @@ class _Plan(NamedTuple):
     unread: dict[Unread, bytes]
     """The writes that cannot be read, with their names."""
     waiting: dict[Unread, bytes]
-    """The whole writes that are left out with them, because a file to replace may be the last copy of their content."""
+    """The whole writes that are left out with them, because they may build on them, or replace their last copy."""
     uncompared: dict[Unread, bytes]
     """The writes that are left out because the quorum cannot read its file of their name."""
 
@@ -227,9 +227,7 @@ async def _plan(
             writes.remove(lost)
         decisions.append((name, None if file is None else leading(file).key, needed))
     for name, old_key, needed in decisions:
-        # A conflict waits too, because the write that it builds on may be among the lost ones.
-        is_only_added = all(verdict is Verdict.APPLY and old_key is None for _, verdict in needed)
-        if (unread or has_lost_batch) and not is_only_added:
+        if (unread or has_lost_batch) and (old_key is not None or not _only_creates(writes_by_name[name], needed)):
             waiting.update((write.place, name) for write in writes_by_name[name])
             continue
         for write, verdict in needed:
@@ -242,6 +240,12 @@ async def _plan(
                 steps[copy] = _Step(copy, None, write)
                 conflicts.append(Conflict(name, copy))
     return plan
+
+
+def _only_creates(writes: Sequence[_SoftWrite], needed: Sequence[tuple[_SoftWrite, Verdict]]) -> bool:
+    """Return whether the writes to a new name build on no other, which may be among those that cannot be read."""
+    builds_on_nothing = all(write.rule_input.base is None and not write.after_loss for write in writes[:1])
+    return builds_on_nothing and all(verdict is Verdict.APPLY for _, verdict in needed)
 
 
 async def _replace_stamps(writes: list[_SoftWrite], version: Flushed, file: Copies, digest: bytes) -> None:

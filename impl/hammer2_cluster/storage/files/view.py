@@ -39,16 +39,6 @@ class Listing(NamedTuple):
     """False if a directory block is lost, and with it an unknown number of names."""
 
 
-def names_in(listing: Listing) -> list[bytes]:
-    """Return the sorted names of all files, damaged ones included. Raises DamagedError if a name is unknown."""
-    if nameless := [name for name in listing.damaged if name.startswith(UNNAMED)]:
-        raise DamagedError(
-            f"some names cannot be read on any node present; the listing shows them as {shown(nameless[0])}; "
-            "reconnect the other nodes, and if none has them, remove the entry that ls names"
-        )
-    return sorted([*listing.sizes, *listing.damaged])
-
-
 def name_of_gap(gap: Gap) -> bytes:
     """Return the name under which a listing shows a lost directory block."""
     return UNNAMED + b"%x-0x%x" % (gap.first, gap.last)
@@ -188,6 +178,16 @@ class View:
                 inode = InodeData.read(content)
                 sizes[inode.name] = inode.size
         return Listing(dict(sorted(sizes.items())), sorted(damaged), not gaps_in(files))
+
+    def names(self, label: bytes | None = None) -> list[bytes]:
+        """Return the sorted names of all files, damaged ones included. Raises DamagedError if a name is unknown."""
+        sizes, damaged, _ = self.listing(label)
+        if nameless := [name for name in damaged if name.startswith(UNNAMED)]:
+            raise DamagedError(
+                f"some names cannot be read on any node present, and the listing shows them as {shown(nameless[0])}; "
+                "reconnect the other nodes, and if none has them, remove the entry that ls names"
+            )
+        return sorted([*sizes, *damaged])
 
     def readable(self) -> dict[tuple[bytes, bytes], bool]:
         """Read everything, and return by label and name whether it is whole. The empty name is the directory."""

@@ -19,7 +19,7 @@ from hammer2_cluster.storage.device.file import FileDevice
 from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.file_data import Hole
 from hammer2_cluster.storage.files.kept import RescueView
-from hammer2_cluster.storage.files.view import Listing, View, names_in
+from hammer2_cluster.storage.files.view import Listing, View
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
 from hammer2_cluster.store.api.arguments import check_name_length, within_memory
@@ -184,7 +184,8 @@ class Reader(ABC):
             NotFoundError: there is no such snapshot.
             DamagedError: some names cannot be read. ``listing`` shows the others, and a made-up name to ``remove``.
         """
-        return sorted(map(decoded, names_in(self.listing(snapshot=snapshot, timeout=timeout))))
+        label = _label(snapshot)
+        return sorted(map(decoded, self._read(timeout, lambda view: view.names(label))))
 
     def snapshots(self, *, timeout: float | None = None) -> list[str]:
         """Return the sorted labels of the snapshots.

@@ -13,7 +13,9 @@ from unittest.mock import patch
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.replication.errors import ClusterError, NoQuorumError, NoSpaceError
 from hammer2_cluster.replication.local import Store
-from hammer2_cluster.storage.files.view import View, names_in
+from hammer2_cluster.storage.files.file_data import BLOCK_BYTES
+from hammer2_cluster.storage.files.view import View
+from hammer2_cluster.storage.tree import volume
 from hammer2_cluster.storage.tree.images import unique_id
 from hammer2_cluster.storage.tree.layout import MIN_VOLUME_BYTES, RESERVED_BYTES
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
@@ -32,6 +34,8 @@ from hammer2_spec.vocabulary import SET_COUNT, PfsType
 SEVERAL: Final = SET_COUNT
 """With the live root, so many snapshots need an indirect block in the super-root."""
 _HEALING_ROUNDS: Final = 2
+_DRAFTS: Final = [b"draft %d" % number for number in range(SET_COUNT + 1)]
+_IN_AN_INDIRECT_BLOCK: Final = 1
 _FRAGMENT_BYTES: Final = 1 << 15
 
 
@@ -125,7 +129,7 @@ class _Run:
         view = View({0: peek(deref(self.media.devices[node]), NOTHING_CONFIRMED)})
 
         def files_in(label: bytes | None) -> dict[bytes, bytes]:
-            pieces: dict[bytes, list[bytes]] = {name: [] for name in names_in(view.listing(label))}
+            pieces: dict[bytes, list[bytes]] = {name: [] for name in view.names(label)}
             for name, found in pieces.items():
                 view.copy(name, found.append, label)
             return {name: b"".join(found) for name, found in pieces.items()}
@@ -145,6 +149,12 @@ def _commit(run: _Run) -> None:
     renamed = {b"large": None, b"small": _content(b"large", 3000)}
     if run.edit({b"new": b"new"}):
         run.call(partial(run.cluster.rename, "large", "small"), lambda version: version.with_files(renamed))
+
+
+def _put_a_large_file(run: _Run) -> None:
+    """Its first blocks are written before the commit."""
+    with patch.object(volume, "WRITE_BEHIND_BYTES", BLOCK_BYTES):
+        run.edit({b"large": _content(b"larger", 3 * BLOCK_BYTES)})
 
 
 def _change_snapshots(run: _Run) -> None:
@@ -203,16 +213,23 @@ def _write_softly(run: _Run) -> None:
         run.edit({b"large": _content(b"soft", 2000), b"small": None, b"draft": b"first"}, member)
 
 
+def _write_many_softly(run: _Run) -> None:
+    """The batch gets indirect blocks."""
+    with run.opened():
+        run.edit(dict.fromkeys(_DRAFTS, b"first"), run.cluster.soft(run.last))
+
+
 def _save_again(run: _Run) -> None:
     members: list[SoftMember] = []
+    name = _DRAFTS[_IN_AN_INDIRECT_BLOCK]
 
     def open_the_draft() -> None:
         member = run.cluster.soft(run.last)
-        run.ledger.require(run.ledger.versions[0].with_files({b"draft": member.get("draft")}), "a soft read")
+        run.ledger.require(run.ledger.versions[0].with_files({name: member.get(name)}), "a soft read")
         members.append(member)
 
     if run.ledger.call(open_the_draft, may_fail=True):
-        run.edit({b"draft": b"second"}, members[0])
+        run.edit({name: b"second"}, members[0])
 
 
 def _undo_a_merge(run: _Run) -> None:
@@ -239,12 +256,13 @@ class _Script(NamedTuple):
 
 PROGRAMS: Final = {
     "commit": _Script(_nothing, _commit),
+    "large put": _Script(_nothing, _put_a_large_file),
     "snapshots": _Script(_nothing, _change_snapshots),
     "read": _Script(_miss_changes, _read, PfsType.SLAVE),
     "resync": _Script(_miss_changes, _resync, PfsType.SLAVE),
     "replace": _Script(_nothing, _replace, PfsType.SLAVE),
     "compaction": _Script(_fragment, _compact),
-    "soft write": _Script(_write_softly, _save_again, PfsType.SOFT_MASTER),
+    "soft write": _Script(_write_many_softly, _save_again, PfsType.SOFT_MASTER),
     "merge": _Script(_write_softly, _merge, PfsType.SOFT_MASTER),
     "second merge": _Script(_undo_a_merge, _merge, PfsType.SOFT_MASTER),
 }
@@ -307,6 +325,7 @@ def _prepared(name: str, snapshots: int, masters: int) -> tuple[list[Image], Ver
 
 STANDARD: Final = (
     OnStore("commit", 0, masters=1),
+    OnStore("large put", 0, masters=1),
     OnStore("snapshots", 1, masters=1),
     OnStore("read", SEVERAL, masters=1),
     OnStore("resync", 1),

@@ -141,6 +141,35 @@ def test_a_save_keeps_its_base_if_it_cannot_read_the_merged_write_before_it():
         assert (soft.merge(), files_of(cluster)) == ([], {"file": b"second"})
 
 
+@pytest.mark.parametrize("content", [b"second", None], ids=["put", "remove"])
+def test_a_write_waits_for_the_unreadable_batch_that_it_builds_on(content):
+    faulty = [*map(FaultyDevice, new_disks())]
+    with opened(faulty) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        soft.put("file", b"first")
+        root = leading(view_of(faulty[SOFT_MASTER]).batches[0].root).offset
+        faulty[SOFT_MASTER].faults.append(Fault(Kind.READ_ERROR, range(root, root + 1)))
+        soft.remove("file") if content is None else soft.put("file", content)
+        with pytest.raises(h2.DamagedError):
+            soft.merge()
+        faulty[SOFT_MASTER].faults.clear()
+        assert (soft.merge(), files_of(cluster)) == ([], {} if content is None else {"file": content})
+
+
+def test_an_unreadable_removal_lists_no_file():
+    disks = new_disks()
+    with opened(disks) as cluster:
+        cluster.put("file", b"")
+        cluster.resync()
+        cluster.soft(SOFT_MASTER).remove("file")
+    [(_, removal)] = view_of(disks[SOFT_MASTER]).writes_to(b"file")
+    with failing(disks, {SOFT_MASTER: leading(removal).offset}, Kind.CORRUPTION) as faulty, opened(faulty) as cluster:
+        soft = cluster.soft(SOFT_MASTER)
+        with pytest.raises(h2.DamagedError):
+            soft.names()
+        assert soft.listing().damaged == [b"file"]
+
+
 def test_giving_up_one_table_of_writes_keeps_another_that_cannot_be_read_meanwhile():
     disks = new_disks()
     with opened(disks) as cluster:

@@ -282,7 +282,7 @@ class Repair:
         for node, report in enumerate(reports):
             if report.in_step and (objection := result.objection(node)):
                 reports[node] = report._replace(in_step=False, why=objection)
-            if not reports[node].in_step and node in result.problems and self._has_unreadable_roots(node):
+            if not reports[node].in_step and node in result.problems and self._has_lost_own_blocks(node):
                 reports[node] = reports[node]._replace(why=f"{reports[node].why}; replace the node")
         not_replaced = self._not_replaced(result.checked)
         media = self._connection.media
@@ -303,11 +303,16 @@ class Repair:
             reports[number] = reports[number]._replace(in_step=False, why=why)
         return reports
 
-    def _has_unreadable_roots(self, node: int) -> bool:
-        """Its super-root may lead to files that no other node has, so only a user may give that up."""
+    def _has_lost_own_blocks(self, node: int) -> bool:
+        """Return whether a node cannot read its roots or its freemap, which no other node has."""
         connection = self._connection
-        volumes = readable_volume(connection.devices[node], node, connection.confirmed_tid())
-        return any(at_once(has_unreadable_roots(volume)) for volume in volumes.values())
+        for volume in readable_volume(connection.devices[node], node, connection.confirmed_tid()).values():
+            try:
+                at_once(volume.freemap.load(volume.device, volume.header))
+            except BadVolumeError, DeviceError:
+                return True
+            return at_once(has_unreadable_roots(volume))
+        return False
 
     def _merge_all(self) -> dict[int, str]:
         """Merge the writes of the soft members, and return the cause of each failure. Raises UnavailableError."""

@@ -279,7 +279,7 @@ def _shape(name: str, masters: int) -> dict[str, int]:
 def _prepared(name: str, snapshots: int, masters: int) -> tuple[list[Image], Version]:
     with StrictCluster(**_shape(name, masters)) as cluster:  # type: ignore[arg-type]  # all are numbers
         run = _Run(cluster, Ledger(Version({FILE_NAME: b""}, {})))
-        run.edit({} if run.has_soft_master else _FILLERS)
+        run.edit(_FILLERS)
         for number in range(snapshots):
             run.snapshot(b"snapshot %d" % number)
         run.heal()
@@ -294,6 +294,7 @@ STANDARD: Final = (
     OnReference("missed deletion", SEVERAL, masters=1, node=1),
     OnReference("missed snapshot", 1),
     OnReference("missed snapshot", 1, node=1),
+    OnReference("missed snapshot", 0, masters=1),
     OnReference("lost snapshot", 0),
     OnReference("restart", 0, masters=1),
     OnReference("restart", SEVERAL),
