@@ -10,14 +10,12 @@ from hammer2_cluster.core.unknown import UNKNOWN
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.local import Store
 from hammer2_cluster.replication.outbox.member import Purpose
-from hammer2_cluster.storage.device.device import ReadError
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.storage.files.blocks import super_root_entry
 from hammer2_cluster.storage.files.catalog import MARKS
-from hammer2_cluster.storage.files.fsck import problems_of
 from hammer2_cluster.storage.files.replicas import leading
-from hammer2_cluster.storage.tree.enlarging import copy_to_larger
+from hammer2_cluster.storage.tree.enlarging import enlarge_image
 from hammer2_cluster.storage.tree.layout import RECEIPT_OFFSET
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume import entries_in
@@ -238,15 +236,17 @@ def test_an_unreadable_receipt_alone_keeps_no_node_out():
         assert all(report.in_step for report in cluster.resync())
 
 
-def test_a_larger_copy_takes_no_block_that_fails_its_check():
+@pytest.mark.parametrize("flips", [0, 1])
+def test_a_larger_copy_takes_no_block_that_fails_its_check_and_the_old_image_then_stays(flips, tmp_path):
     disks = new_disks()
     with opened(disks) as cluster:
         cluster.put("file", data(1))
     view = view_of(disks[0])
     block = leading(at_once(view.replicas.children(view.find(b"file")))[0])
-    with failing(disks, {0: block.offset}, Kind.CORRUPTION, times=1) as faulty:
-        volume = at_once(open_volume(faulty[0]))
-        with pytest.raises(ReadError):
-            at_once(copy_to_larger(volume, MemoryDevice(2 << 20)))
-        at_once(copy_to_larger(volume, larger := MemoryDevice(2 << 20)))
-    assert not at_once(problems_of(larger))
+    (image := tmp_path / "0.img").write_bytes(disks[0].content)
+    with failing(disks, {0: block.offset}, Kind.CORRUPTION, times=flips) as faulty:
+        enlarge_image(image, at_once(open_volume(faulty[0])), 2 << 20)
+    assert (data(1)[:100] in image.read_bytes()) == (not flips)
+    with h2.rescue(tmp_path / ("0.img.old" if flips else "0.img")) as rescued:
+        assert rescued.get("file") == data(1)
+    assert (tmp_path / "0.img.old").exists() == bool(flips)

@@ -115,7 +115,8 @@ def _require_stand_in(twin: Volume, own: Volume) -> None:
 
 
 async def _fill(device: Device, twin: Volume, own: Volume) -> None:
-    await copy_to_larger(twin, device, own)
+    if not await copy_to_larger(twin, device, own):
+        raise DamagedError(f"a block of node {twin.hmp} cannot be read")
     volume = await open_volume(device, own.hmp)
     view = View({own.hmp: volume})
     root = InodeData.read(await view.replicas.inode(view.live))

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.deadline import never
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.replication.errors import StoreError
 from hammer2_cluster.storage.device.device import Device
@@ -191,7 +192,8 @@ class Devices(Media):
     def enlarge(self, node: int, size: int, volume: Volume) -> None:
         """See ``Media``."""
         new = self.new_device(size)
-        at_once(copy_to_larger(volume, new))
+        if not at_once(copy_to_larger(volume, new)):
+            self.old.setdefault(node, deref(self.devices[node]))
         self.devices[node] = new
 
     def retire(self, node: int) -> None:
