@@ -2,15 +2,14 @@
 
 import icontract
 
+from hammer2_plain import recovery_contracts as contracts
 from hammer2_plain.failures import can_mount, filled, has_quorum, masters_of, mount, nodes_of, read_roots, resync, store
 from hammer2_plain.structures import EPOCH, Disks, Pfs
 from hammer2_spec.vocabulary import MAXCLUSTER, Error
 
 
-@icontract.ensure(
-    lambda pfs, is_soft, result: (result == 0) == pfs.behind.isdisjoint(nodes_of(pfs, is_soft)),
-    "it succeeds exactly if no node is left marked",
-)
+@icontract.require(contracts.the_marked_slots_have_nodes)
+@icontract.ensure(contracts.it_succeeds_exactly_if_no_node_is_left_marked)
 def heal(disks: Disks, pfs: Pfs, is_soft: bool = False) -> int:
     """Restore a quorum, and unmark the nodes that work. Return 0 if none is left marked, and otherwise an error.
 
