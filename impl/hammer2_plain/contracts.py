@@ -29,7 +29,7 @@ from hammer2_plain.structures import (
     role_of,
     slots_of,
 )
-from hammer2_plain.theorems import MASTER, SOFT_MASTER, groups_of, is_current
+from hammer2_plain.theorems import MASTER, SOFT_MASTER, SUPROOT, groups_of, is_current
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
     CLUSTER_WROK,
@@ -52,16 +52,21 @@ Created = tuple[int, Cluster | None]
 
 
 class Held(NamedTuple):
-    """What a cluster holds. ``chains`` has an entry for each slot."""
+    """What a cluster holds."""
 
     refs: int
     is_locked: bool
-    chains: list[Chain | None]
+    chains: tuple[Chain | None, ...]
+
+
+def chains_of(cluster: Cluster) -> tuple[Chain | None, ...]:
+    """Return the member of each slot of the PFS."""
+    return tuple(item.chain for item in cluster.array)
 
 
 def the_cluster(cluster: Cluster) -> Held:
     """Keep ``OLD.cluster``."""
-    return Held(cluster.refs, is_locked(cluster), [item.chain for item in cluster.array])
+    return Held(cluster.refs, is_locked(cluster), chains_of(cluster))
 
 
 def the_parent(cparent: Cluster | None) -> Held | None:
@@ -79,14 +84,14 @@ def blockrefs(cluster: Cluster) -> dict[int, Blockref]:
     return {slot: replace(chain.bref) for slot, chain in cluster.members().items()}
 
 
-def sizes(cluster: Cluster) -> dict[int, int]:
-    """Return the size of each member."""
-    return {slot: chain.bytes for slot, chain in cluster.members().items()}
+def sizes(cluster: Cluster) -> list[int | None]:
+    """Return the size of the member of each slot."""
+    return [None if chain is None else chain.bytes for chain in chains_of(cluster)]
 
 
-def parents(cluster: Cluster) -> dict[int, Chain | None]:
-    """Return the block table that has each member."""
-    return {slot: chain.parent for slot, chain in cluster.members().items()}
+def parents(cluster: Cluster) -> list[Chain | None]:
+    """Return the block table that has the member of each slot."""
+    return [None if chain is None else chain.parent for chain in chains_of(cluster)]
 
 
 def the_edit(cluster: Cluster) -> bytes | None:
@@ -113,6 +118,15 @@ def has_a_sound_focus(cluster: Cluster) -> bool:
     if focus is None or cluster.error or error_of(cluster, focus):
         return False
     return role_of(cluster, focus) != MASTER or is_current(cluster, focus)
+
+
+def is_writable(cluster: Cluster) -> bool:
+    """Return whether the focus is sound, and the cluster has the write access of its role."""
+    if cluster.focus is None or not has_a_sound_focus(cluster):
+        return False
+    role = role_of(cluster, cluster.focus)
+    access = ClusterFlag.WRSOFT if role == SOFT_MASTER else ClusterFlag.WRHARD
+    return role in (MASTER, SOFT_MASTER, SUPROOT) and cluster.flags & access != 0
 
 
 def is_released(cluster: Cluster) -> bool:
@@ -259,7 +273,7 @@ def a_failed_lock_holds_nothing(cluster: Cluster, result: int, OLD: Old) -> bool
 
 def the_result_is_an_unlocked_copy(cluster: Cluster, result: Cluster) -> bool:
     """It is a new cluster of the same PFS and members, with one reference."""
-    is_alike = result.pmp is cluster.pmp and result.ddflag == cluster.ddflag and result.members() == cluster.members()
+    is_alike = result.pmp is cluster.pmp and result.ddflag == cluster.ddflag and chains_of(result) == chains_of(cluster)
     return result is not cluster and is_alike and result.refs == 1 and is_released(result)
 
 
@@ -325,7 +339,7 @@ def only_members_without_an_error_lose_the_flags(cluster: Cluster, flags: int, O
 
 def a_writable_focus_gets_the_algorithm(cluster: Cluster, check_algo: int) -> bool:
     """It is the upper half of the methods byte."""
-    if not cluster.flags & CLUSTER_WROK or not has_a_sound_focus(cluster):
+    if not is_writable(cluster):
         return True
     return cluster.member(cluster.focus).bref.methods & 0xF0 == (check_algo & 0x0F) << 4
 
@@ -357,7 +371,7 @@ def success_gives_a_locked_copy_with_a_sound_focus(cparent: Cluster, result: Clu
     """It has the same PFS and members, and one reference. After a failure, the original has the error."""
     if result is None:
         return cparent.error != 0
-    is_copy = result is not cparent and result.pmp is cparent.pmp and result.members() == cparent.members()
+    is_copy = result is not cparent and result.pmp is cparent.pmp and chains_of(result) == chains_of(cparent)
     return is_copy and result.refs == 1 and is_locked(result) and has_a_sound_focus(result)
 
 
@@ -404,7 +418,7 @@ def both_have_an_error_or_a_sound_focus(cluster: Cluster, result: Cluster) -> bo
 
 def success_leaves_a_sound_and_writable_focus(cluster: Cluster, result: int) -> bool:
     """So a majority of the masters is left, or a member that needs none."""
-    return result != 0 or (cluster.flags & CLUSTER_WROK != 0 and has_a_sound_focus(cluster))
+    return result != 0 or is_writable(cluster)
 
 
 def after_success_each_node_is_modified_or_marked(cluster: Cluster, result: int) -> bool:

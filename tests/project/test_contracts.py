@@ -18,7 +18,7 @@ from hypothesis import strategies as st
 
 from hammer2_cluster.reference import operations
 from hammer2_oracle.selfcheck.verify import steps as verify
-from hammer2_proofs.original.contracts import symbolic_clusters
+from hammer2_proofs.engines.symbolic import words
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
@@ -97,8 +97,8 @@ INTEGERS = st.integers(-(2**33), 2**33)
 @settings(max_examples=30)
 @given(INTEGERS, INTEGERS, st.integers(0, 8))
 def test_flag_words_compute_as_integers_do(a: int, b: int, n: int) -> None:
-    word = symbolic_clusters.constant(a)
-    other = symbolic_clusters.constant(b)
+    word = words.constant(a)
+    other = words.constant(b)
     for computed, expected in [
         (word, a), (~word, ~a), (word << n, a << n),
         (word & other, a & b), (word & b, a & b), (a & other, a & b),

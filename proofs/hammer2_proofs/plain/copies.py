@@ -16,7 +16,7 @@ from hammer2_cluster.core.program import from_here, quoted
 from hammer2_proofs import plain
 
 PACKAGE: Final = "hammer2_plain"
-CHECKS: Final = ("sequences", "threads", "tree", "induction")
+CHECKS: Final = ("sequences", "threads", "tree", "induction", "contracts")
 """The packages beside this file that import the port, and so must be imported anew for a copy."""
 
 
@@ -25,6 +25,10 @@ class Unfit(click.ClickException):
 
     def __init__(self, file: Path | str, line: int, cause: str) -> None:
         super().__init__(f"{file}:{line}: {cause}")
+
+    def __reduce__(self) -> tuple[type, tuple[str]]:
+        """A worker passes it on by its message."""
+        return click.ClickException, (self.message,)
 
 
 def package_in(folder: Path) -> Path:

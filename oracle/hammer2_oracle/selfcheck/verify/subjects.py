@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.selfcheck.verify.evidence import joined
 from hammer2_oracle.selfcheck.verify.step import Step, Subject
-from hammer2_oracle.selfcheck.verify.steps import selected
+from hammer2_oracle.selfcheck.verify.steps import PLAIN_CONTRACTS, REFERENCE_CONTRACTS, selected
 
 SUBJECTS: Final = {subject.name.lower(): subject for subject in Subject}
 
@@ -23,14 +23,20 @@ class Share(NamedTuple):
     about: str = ""
     second_opinion: str = ""
     """The check that no subject's share has."""
+    command: tuple[str, ...] = ()
+    """It replaces the step's command, if some parts of that belong to other subjects."""
 
 
 SHARES: Final = {
     ("proofs", Subject.ORIGINAL): Share(("--solver", "z3"), 30, second_opinion="cvc5"),
     ("properties", Subject.ORIGINAL): Share(("--repaired",), 20, second_opinion="the table of minimal repairs"),
-    ("contracts", Subject.ORIGINAL): Share(("original",), 45),
-    ("contracts", Subject.UPSTREAM): Share(("upstream",), 5, "The contracts of copy_contents hold on all paths"),
-    ("contracts", Subject.STORE): Share(("store",), 20, "Contracts of the store's small functions hold on all paths"),
+    ("contracts", Subject.ORIGINAL): Share((), 85, command=joined(PLAIN_CONTRACTS, (*REFERENCE_CONTRACTS, "original"))),
+    ("contracts", Subject.UPSTREAM): Share(
+        ("upstream",), 5, "The contracts of copy_contents hold on all paths", command=REFERENCE_CONTRACTS
+    ),
+    ("contracts", Subject.STORE): Share(
+        ("store",), 20, "Contracts of the store's small functions hold on all paths", command=REFERENCE_CONTRACTS
+    ),
     ("interleavings", Subject.ORIGINAL): Share(("--subject", "original"), 75),
     ("interleavings", Subject.STORE): Share(
         ("--subject", "store"), 15, "The invariants hold in every order of offline writes and merges, in a model"
@@ -76,8 +82,9 @@ def _share_of(step: Step, subject: Subject) -> Step:
     share = SHARES.get((step.name, subject))
     if share is None:
         return step
+    parts = step._replace(command=share.command or step.command).parts
     return step._replace(
-        command=joined(*((*part.command, *share.arguments) for part in step.parts)),
+        command=joined(*((*part.command, *share.arguments) for part in parts)),
         cpu_budget=share.cpu_budget,
         about=share.about or step.about,
         needs=tuple(package for package in step.needs if package != share.second_opinion),

@@ -1,171 +1,37 @@
-"""Symbolic clusters, chains and flag words for CrossHair. Importing this module registers them.
+"""The reference's symbolic clusters and chains for CrossHair. Importing this module registers them.
 
-By default CrossHair would build unbounded chains of parents, and try flag values one by one. Here a cluster has up to
-MEMBERS members without parents, a lone chain has up to ANCESTORS ancestors, and a flag word has one Boolean per bit.
+By default CrossHair would build unbounded chains of parents. Here a cluster has up to MEMBERS members without parents,
+and a lone chain has up to ANCESTORS ancestors.
 ``bounds`` tells the user about every field that is left at its default here.
 """
 
-from collections.abc import Callable, Sequence
-from functools import cache
 from inspect import Parameter, Signature
 from typing import Any
 
-import z3
-from crosshair import NoTracing, SymbolicFactory, realize, register_type
-from crosshair.libimpl.builtinslib import ModelingDirector, PreciseIeeeSymbolicFloat, SymbolicInt
+from crosshair import SymbolicFactory, register_type
+from crosshair.libimpl.builtinslib import ModelingDirector, PreciseIeeeSymbolicFloat
 from crosshair.util import CrosshairUnsupported
 
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_proofs.engines.symbolic.members import Symbolic, assign, blockref_fields, chain_fields, cluster_fields
+from hammer2_proofs.engines.symbolic.words import WORD_BITS, FlagWord, flag_word, number
 from hammer2_proofs.original.contracts.bounds import ANCESTORS, COUNT_MAX, MEMBERS
 from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
-from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, NMASTERS_MAX, TID_MAX, ChainFlag
+from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 
 WORDS = frozenset({"flags", "check_algo"})
 """The arguments that are passed as flag words of WORD_BITS."""
-WORD_BITS = 32
-CHAIN_FLAG_BITS = max(ChainFlag).bit_length() + 1
-CLUSTER_FLAG_BITS = 15
-"""The defined flags, plus one unknown bit that must be preserved."""
-
-
-class Bits(tuple[Any, ...]):
-    """Boolean terms, lowest first.
-
-    Every path needs the same terms, and z3 builds them slowly, so they are cached. They are compared by identity,
-    because z3's ``==`` builds another term.
-    """
-
-    __slots__ = ()
-    __hash__ = object.__hash__
-
-    def __eq__(self, other: object) -> bool:
-        return self is other
-
-
-@cache
-def _known_bit(is_set: bool) -> z3.BoolRef:
-    return z3.BoolVal(is_set)
-
-
-@cache
-def _unknown_bits(name: str, width: int) -> Bits:
-    return Bits(z3.Bool(f"{name}.{k}") for k in range(width))
-
-
-@cache
-def _unknown_number(name: str, low: int, high: int) -> tuple[z3.ArithRef, z3.BoolRef]:
-    variable = z3.Int(name)
-    return variable, z3.And(variable >= low, variable <= high)
-
-
-@cache
-def _known_bits(number: int) -> Bits:
-    return Bits(_known_bit(number >> k & 1 == 1) for k in range(number.bit_length()))
-
-
-@cache
-def _combined(
-    operator: Callable[[Any, Any], Any], left: tuple[Bits, bool], right: tuple[Bits, bool]
-) -> tuple[Bits, bool]:
-    """Apply a bitwise operator. Each number is given as its bits and whether it is negative."""
-    words = FlagWord(*left), FlagWord(*right)
-    width = max(len(word.bits) for word in words) + 1
-    pairs = zip(*(word.padded(width) for word in words), strict=True)
-    *bits, sign = (z3.simplify(operator(*pair)) for pair in pairs)
-    return Bits(bits), z3.is_true(sign)
-
-
-@cache
-def _value_of(bits: Bits, negative: bool) -> z3.ArithRef:
-    above = -(1 << len(bits)) if negative else 0
-    return z3.Sum([z3.IntVal(above), *(z3.If(bit, 1 << k, 0) for k, bit in enumerate(bits) if not z3.is_false(bit))])
-
-
-class FlagWord(SymbolicInt):
-    """A number held bit by bit, lowest first. ``&``, ``|``, ``^``, ``~`` and ``<<`` preserve that form."""
-
-    def __init__(self, bits: Sequence[Any], negative: bool = False) -> None:
-        self.bits = bits if isinstance(bits, Bits) else Bits(bits)
-        self.negative = negative
-        """Whether all higher bits are set, as in two's complement."""
-        super().__init__(_value_of(self.bits, negative))
-
-    def __copy__(self) -> "FlagWord":
-        return self
-
-    def __deepcopy__(self, _memo: object) -> "FlagWord":
-        return self
-
-    def padded(self, width: int) -> list[Any]:
-        """Return the bits, sign-extended to ``width``."""
-        return [*self.bits, *[_known_bit(self.negative)] * (width - len(self.bits))]
-
-    def _with(self, other: object, operator: Callable[[Any, Any], Any]) -> Any:  # noqa: ANN401 - CrossHair has no types
-        """Combine bitwise with another number. Values that are not FlagWords are enumerated."""
-        with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
-            word = other if isinstance(other, FlagWord) else constant(int(realize(other)))
-            return FlagWord(*_combined(operator, (self.bits, self.negative), (word.bits, word.negative)))
-
-    def __and__(self, other: object) -> Any:  # noqa: ANN401 - as above
-        return self._with(other, z3.And)
-
-    def __or__(self, other: object) -> Any:  # noqa: ANN401 - as above
-        return self._with(other, z3.Or)
-
-    def __xor__(self, other: object) -> Any:  # noqa: ANN401 - as above
-        return self._with(other, z3.Xor)
-
-    def __invert__(self) -> Any:  # noqa: ANN401 - as above
-        return self._with(-1, z3.Xor)
-
-    def __lshift__(self, other: object) -> Any:  # noqa: ANN401 - as above
-        with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
-            return FlagWord([*[_known_bit(False)] * int(realize(other)), *self.bits], self.negative)
-
-    __rand__ = __and__
-    __ror__ = __or__
-    __rxor__ = __xor__
-
-
-def constant(number: int) -> FlagWord:
-    """Return a concrete flag word."""
-    return FlagWord(_known_bits(number), number < 0)
-
-
-def flag_word(make: SymbolicFactory, bits: int, name: str) -> Any:  # noqa: ANN401 - as number
-    """Return a symbolic flag word of the given width."""
-    return FlagWord(_unknown_bits(make.get_suffixed_varname(name), bits))
-
-
-def number(make: SymbolicFactory, high: int, name: str, low: int = 0) -> Any:  # noqa: ANN401 - behaves as an int
-    """Return a symbolic number from ``low`` to ``high``."""
-    variable, is_in_range = _unknown_number(make.get_suffixed_varname(name), low, high)
-    make.space.add(is_in_range)
-    return SymbolicInt(variable)
 
 
 def make_member(make: SymbolicFactory, name: str) -> Chain:
     """Return a symbolic chain without a parent."""
-    bref = Blockref(
-        type=number(make, 255, f"{name}.type"),
-        methods=flag_word(make, 8, f"{name}.methods"),
-        copyid=number(make, 255, f"{name}.copyid"),
-        vradix=number(make, 255, f"{name}.vradix"),
-        flags=flag_word(make, 8, f"{name}.bref_flags"),
-        keybits=number(make, 64, f"{name}.keybits"),
-        key=number(make, KEY_MAX, f"{name}.key"),
-        mirror_tid=number(make, TID_MAX, f"{name}.mirror_tid"),
-        modify_tid=number(make, TID_MAX, f"{name}.modify_tid"),
-        data_off=number(make, 2**64 - 1, f"{name}.data_off"),
-    )
-    chain = Chain(0, bref)
+    choose = Symbolic(make)
+    chain = Chain(0, Blockref(**blockref_fields(choose, name, "flags")))
     chain.refs = number(make, COUNT_MAX, f"{name}.refs")
     chain.locks = number(make, COUNT_MAX, f"{name}.locks")
-    chain.bytes = number(make, 65536, f"{name}.bytes")
-    chain.flags = flag_word(make, CHAIN_FLAG_BITS, f"{name}.flags")
-    chain.error = number(make, 3, f"{name}.error")
+    assign(chain, chain_fields(choose, name))
     return chain
 
 
@@ -186,10 +52,7 @@ def make_cluster(make: SymbolicFactory, pfs: Pfs | None = None, members: int = M
     Its PFS is symbolic too, and may be absent, unless ``pfs`` is given.
     """
     cluster = Cluster(0, pfs)
-    cluster.refs = number(make, COUNT_MAX, "cluster.refs", low=1)
-    cluster.ddflag = number(make, 1, "cluster.ddflag")
-    cluster.flags = flag_word(make, CLUSTER_FLAG_BITS, "cluster.flags")
-    cluster.error = number(make, 3, "cluster.error")
+    assign(cluster, cluster_fields(Symbolic(make), "cluster", COUNT_MAX))
     if pfs is None and make.space.smt_fork(desc="has_pmp"):
         types = [number(make, 255, f"type{i}") for i in range(MAXCLUSTER)]
         cluster.pmp = Pfs(0, types, number(make, NMASTERS_MAX, "nmasters"))

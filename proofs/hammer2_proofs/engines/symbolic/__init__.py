@@ -1,0 +1,1 @@
+"""What the checks by CrossHair share: symbolic numbers and members, and a search that covers every path."""

@@ -1,0 +1,1 @@
+"""CrossHair's check of the plain port's contracts."""
