@@ -27,10 +27,12 @@ from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_oracle.selfcheck.claims import ledger
 from hammer2_oracle.selfcheck.verify import evidence
 from hammer2_proofs.support.options import usable_cores
+from hammer2_proofs.support.progress import NO_PROGRESS
 from tests.support.clock_kit import CLOCK
 from tests.support.sharing import made_once
 
 pytest_plugins = ["tests.support.optional_packages", "tests.support.small_install"]
+os.environ[NO_PROGRESS] = "1"  # or the output of a command would depend on the machine's load
 
 
 class Examples(DirectoryBasedExampleDatabase):

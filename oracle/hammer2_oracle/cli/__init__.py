@@ -4,9 +4,7 @@ Each command returns its exit status. Usage errors, I/O errors and Ctrl-C are re
 """
 
 import os
-import signal
 import sys
-import threading
 import traceback
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -15,10 +13,12 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.core.program import pasted
+from hammer2_cluster.core.program import NAME, pasted
 from hammer2_oracle.terminal.ending import Ending
+from hammer2_oracle.terminal.interrupts import Block, insistent_interrupts
 from hammer2_oracle.terminal.standard_streams import make_standard_streams_whole
 from hammer2_proofs.support.optional import FULL_INSTALL_ONLY, remedy
+from hammer2_proofs.support.progress import progress_log
 from hammer2_proofs.support.status import ExitStatus
 
 GROUPS: Final = {
@@ -88,29 +88,10 @@ class CommandLine(click.Group):
 
     def invoke(self, ctx: click.Context) -> None:
         """Run the command, flush its output and exit with its status."""
-        with _exceptions_as_exit_status(), _signals_as_interrupts():
-            ctx.exit(super().invoke(ctx) or ExitStatus.AGREE)
-
-
-@contextmanager
-def _signals_as_interrupts() -> Iterator[None]:
-    """Treat SIGTERM and SIGHUP like Ctrl-C, so that a cancelled CI job still reports and cleans up."""
-    parent = os.getpid()
-
-    def interrupt(number: int, _frame: object) -> None:
-        if os.getpid() != parent:  # a pool ends its forked workers with SIGTERM
-            os._exit(128 + number)
-        raise KeyboardInterrupt
-
-    numbers = (signal.SIGTERM, signal.SIGHUP) if threading.current_thread() is threading.main_thread() else ()
-    before = {
-        number: signal.signal(number, interrupt) for number in numbers if signal.getsignal(number) is signal.SIG_DFL
-    }
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
+        with _exceptions_as_exit_status():
+            with insistent_interrupts(Block.COMMAND), progress_log(NAME):
+                status = super().invoke(ctx)
+            ctx.exit(status or ExitStatus.AGREE)
 
 
 @contextmanager

@@ -1,13 +1,15 @@
-"""The progress display of every command: one transient line on standard error, if that is a terminal.
+"""The progress of every command, on standard error: one transient line on a terminal, and regular lines in a log.
 
-Only an update redraws the line. A thread for that would be unsafe, because many commands fork while they show progress.
+On a terminal, only an update redraws the line. In a log the lines come from a thread, so long work cannot delay them.
+Many commands fork while they show progress. That thread ends before each fork, and only the parent gets a new one.
 """
 
 import os
 import sys
+import threading
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import Final, Protocol
 
 from hammer2_proofs.support.optional import missing
@@ -16,6 +18,10 @@ REDRAW_SECONDS: Final = 0.2
 """The least average time between two redraws."""
 _SPARE_REDRAWS: Final = 10
 """Further redraws, so that an update which follows another at once is still shown during the long work after it."""
+LOG_SECONDS: Final = 20
+"""The time before each line of a log."""
+NO_PROGRESS: Final = "HAMMER2_NO_PROGRESS"
+"""The environment variable that keeps progress out of a log."""
 
 
 class Update(Protocol):
@@ -42,21 +48,103 @@ class _Pace:
         return is_due
 
 
-class _PlainLine:
-    """The display of the small install, which lacks rich."""
+class _Work:
+    """What a display says."""
 
     def __init__(self, text: str, total: int | None) -> None:
         self._text = text
         self._total = total
         self._done = 0
-        self._pace = _Pace()
 
     def update(self, advance: int = 0, text: str | None = None) -> None:
         self._done += advance
         self._text = text or self._text
+
+    def __str__(self) -> str:
+        return f"{self._text}, {self._done / self._total:.0%}" if self._total else self._text
+
+
+class _Log:
+    """The lines of one command. They share one clock, so that a series of short displays gets lines too."""
+
+    def __init__(self, name: str) -> None:
+        self.displays: Final[list[_Work]] = []
+        self._name: Final = name
+        self._stream: Final = sys.stderr
+        self._started: Final = time.monotonic()
+        self._due = self._started + LOG_SECONDS
+        self._writers: Final[dict[threading.Event, threading.Thread]] = {}
+        """The running thread, if there is one, by the event that ends it."""
+
+    def start(self) -> None:
+        self.stop()  # several threads may have forked at once
+        end = threading.Event()
+        writer = threading.Thread(target=self._write_until, args=[end], daemon=True)
+        writer.start()
+        self._writers[end] = writer
+
+    def stop(self) -> None:
+        with suppress(KeyError):
+            while True:
+                end, writer = self._writers.popitem()
+                end.set()
+                writer.join()
+
+    def _write_until(self, end: threading.Event) -> None:
+        with suppress(OSError, ValueError):  # a full or closed log does not end the command
+            while not end.wait(self._due - time.monotonic()):
+                now = time.monotonic()
+                self._due = now + LOG_SECONDS
+                work = "; ".join(map(str, self.displays.copy())) or "running"
+                self._stream.write(f"{self._name}: after {now - self._started:.0f} s: {work}\n")
+                self._stream.flush()
+
+
+_logs: Final[list[_Log]] = []
+"""The log of the running command, if it has one."""
+
+
+def _for_the_log(action: Callable[[_Log], None]) -> None:
+    for log in _logs.copy():
+        action(log)
+
+
+os.register_at_fork(
+    before=lambda: _for_the_log(_Log.stop), after_in_parent=lambda: _for_the_log(_Log.start), after_in_child=_logs.clear
+)
+
+
+@contextmanager
+def progress_log(name: str) -> Iterator[None]:
+    """Unless standard error is a terminal, print a line with the open displays at regular times."""
+    if sys.stderr is None or sys.stderr.isatty() or os.environ.get(NO_PROGRESS) or _logs:
+        yield
+        return
+    try:
+        _logs.append(_Log(name))
+        _for_the_log(_Log.start)
+        yield
+    finally:
+        end_progress_log()
+
+
+def end_progress_log() -> None:
+    """Print no further lines for the running command."""
+    if _logs:
+        _logs.pop().stop()
+
+
+class _PlainLine:
+    """The display of the small install, which lacks rich."""
+
+    def __init__(self, work: _Work) -> None:
+        self._work = work
+        self._pace = _Pace()
+
+    def update(self, advance: int = 0, text: str | None = None) -> None:
+        self._work.update(advance, text)
         if self._pace.allows_redraw():
-            share = f", {self._done / self._total:.0%}" if self._total else ""
-            self.draw(f"{self._text}{share}, {self._pace.seconds:.0f} s")
+            self.draw(f"{self._work}, {self._pace.seconds:.0f} s")
 
     def draw(self, line: str) -> None:
         """Overwrite the line, and return to its start."""
@@ -68,10 +156,16 @@ class _PlainLine:
 def progress_display(text: str, total: int | None = None, *, in_bytes: bool = False) -> Iterator[Update]:
     """Show the text. Each update adds the elapsed time, or a bar and the remaining time if the total is known."""
     if sys.stderr is None or not sys.stderr.isatty():
-        yield lambda advance=0, text=None: None  # noqa: ARG005 - the names belong to the protocol
+        work = _Work(text, total)
+        displays = _logs[0].displays if _logs else []
+        displays.append(work)
+        try:
+            yield work.update
+        finally:
+            displays.remove(work)
         return
     if missing("rich"):
-        line = _PlainLine(text, total)
+        line = _PlainLine(_Work(text, total))
         try:
             yield line.update
         finally:

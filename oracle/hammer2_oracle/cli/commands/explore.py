@@ -196,7 +196,8 @@ def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":
     if found.outside:
         return [], f"progress is not judged, because {found.outside:,} successors were left out"
     try:
-        return check(found), ""
+        with progress_display("checking that the goals are reached"):
+            return check(found), ""
     except KeyboardInterrupt:
         return [], "interrupted while progress was judged"
 

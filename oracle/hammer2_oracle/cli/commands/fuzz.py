@@ -94,7 +94,8 @@ def fuzz(  # noqa: PLR0913 - one for each option
     if sys.flags.optimize and "plain" in (names or MACHINES):
         raise click.ClickException("PYTHONOPTIMIZE or -O removes the assertions of the machine plain; unset it")
     os.environ["ICONTRACT_SLOW"] = "1"  # the decorators read it when they are first imported
-    signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts background jobs with it ignored
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # a shell starts background jobs so
+        signal.signal(signal.SIGINT, signal.default_int_handler)
     import msgspec
 
     from hammer2_oracle.selfcheck.fuzz import campaign, record

@@ -39,6 +39,7 @@ from hammer2_oracle.terminal.restrictions import (
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted, escaped
 from hammer2_oracle.vote.records import output_of
+from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus, worst
 
 _SHOWN_CHARACTERS: Final = 200
@@ -63,7 +64,11 @@ def run(
         if not command:
             click.echo(escaped(f"{NAME}: {_what_to_type(place, found)}"), err=True)
             return ExitStatus.BAD_INPUT
-        replayed = list(replay(iter(found), command, timeout))
+        replayed = []
+        with progress_display("replaying", len(found)) as update:
+            for case in replay(iter(found), command, timeout):
+                replayed.append(case)
+                update(1)
     except Unreadable as unreadable:
         raise click.ClickException(str(unreadable)) from None
     except ProtocolError as misbehaved:

@@ -10,6 +10,7 @@ from hammer2_cluster.replication.outbox.restores import RESTORE_LOG
 from hammer2_cluster.storage.tree.images import IMAGE_LOG
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.words import escaped
+from hammer2_proofs.support.progress import end_progress_log
 
 
 class _Formatter(logging.Formatter):
@@ -44,7 +45,8 @@ def told_conflicts() -> Iterator[list[tuple[int, Conflict]]]:
 
 @contextmanager
 def logged() -> Iterator[logging.Logger]:
-    """Write the log to standard error, with the time and the level."""
+    """Write the log of a service to standard error, with the time and the level."""
+    end_progress_log()  # a service has no end to approach
     logger = logging.getLogger("hammer2_cluster")
     handler = logging.StreamHandler()
     handler.setFormatter(_Formatter("%(asctime)s %(levelname)s %(message)s"))

@@ -8,13 +8,14 @@ from hammer2_cluster.store.api.monitoring.roles import roles_of
 from hammer2_oracle.cli.store.directory import cluster_in, media_in, within_timeout
 from hammer2_oracle.cli.store.log import told_conflicts
 from hammer2_oracle.terminal.options import complain
+from hammer2_proofs.support.progress import progress_display
 from hammer2_spec.original.semantics import Semantics
 
 
 def merge_members(directory: Path, semantics: Semantics, node: int | None) -> bool:
     """Merge one soft member, or all that are present. Return whether each is up to date. Raises StoreError."""
     nodes = within_timeout(lambda: _present_members(directory)) if node is None else [node]
-    with told_conflicts(), cluster_in(directory, semantics) as cluster:
+    with told_conflicts(), cluster_in(directory, semantics) as cluster, progress_display("merge"):
         results = [_merge(cluster, number) for number in nodes]
     return all(results)
 

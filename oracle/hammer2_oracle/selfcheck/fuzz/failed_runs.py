@@ -6,8 +6,8 @@ from contextlib import closing, contextmanager
 from typing import Final, NamedTuple
 
 from hammer2_oracle.selfcheck.fuzz.examples import Draws, Example, Step, token_of
-from hammer2_oracle.selfcheck.fuzz.interrupts import insistent_interrupts
 from hammer2_oracle.selfcheck.fuzz.player import Player
+from hammer2_oracle.terminal.interrupts import Block, insistent_interrupts
 from hammer2_proofs.support.broken_rule import identity_of, rule_broken_by
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.machines import StaleStepError
@@ -72,7 +72,11 @@ def play(player: Player, steps: Iterable[Step], *, skips_stale_steps: bool = Fal
     """Take steps, and run the final checks. Raise StaleStepError at a step that cannot be taken."""
     taken: tuple[Step, ...] | None = None
     try:
-        with insistent_interrupts() as check_interrupts, cpu_limit(RUN_CPU_SECONDS, EndlessLoopError), _closed(player):
+        with (
+            insistent_interrupts(Block.CODE_UNDER_TEST) as check_interrupts,
+            cpu_limit(RUN_CPU_SECONDS, EndlessLoopError),
+            _closed(player),
+        ):
             for step in steps:
                 try:
                     player.take(step)

@@ -31,11 +31,11 @@ from hammer2_oracle.selfcheck.fuzz.examples import (
     example_in,
 )
 from hammer2_oracle.selfcheck.fuzz.failed_runs import EndlessLoopError, FailedRun, failed_run, play
-from hammer2_oracle.selfcheck.fuzz.interrupts import insistent_interrupts
 from hammer2_oracle.selfcheck.fuzz.player import Player, new_player
 from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, UNCONFIRMED
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS
 from hammer2_oracle.selfcheck.fuzz.shrinking import shrink_steps
+from hammer2_oracle.terminal.interrupts import Block, insistent_interrupts
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.machines import StaleStepError, own_exception
 
@@ -164,7 +164,7 @@ def _search(turn: Turn, source: Callable[[Any], Any], limits: settings, before_r
 
     with (
         suppress(_SearchOver),
-        insistent_interrupts() as check_interrupts,
+        insistent_interrupts(Block.CODE_UNDER_TEST) as check_interrupts,
         cpu_limit(failed_runs.RUN_CPU_SECONDS, EndlessLoopError),
     ):
         run_state_machine_as_test(source(make), settings=limits)

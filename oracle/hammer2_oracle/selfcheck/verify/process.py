@@ -24,6 +24,7 @@ from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import QUALIFIED
 from hammer2_proofs.support.jobs import QUEUE
 from hammer2_proofs.support.options import CORES
+from hammer2_proofs.support.progress import NO_PROGRESS
 from hammer2_proofs.support.status import ExitStatus
 
 LIMIT_FACTOR = 10
@@ -42,8 +43,11 @@ GUARDED = (
     "sh",
 )
 """Leaves a shell in the group that kills it when standard input ends, as it does however this process dies."""
-ENVIRONMENT = {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1", "PYTHONOPTIMIZE": "", CORES: "1"}
-"""Neither a skipped test nor a disabled assertion may pass, and further cores come only from the queue."""
+ENVIRONMENT = {"PYTHONUNBUFFERED": "1", "REQUIRE_TOOLS": "1", "PYTHONOPTIMIZE": "", CORES: "1", NO_PROGRESS: "1"}
+"""Neither a skipped test nor a disabled assertion may pass, and further cores come only from the queue.
+
+A line of progress could be taken for the summary.
+"""
 FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGQUIT)
 """Signals that say nothing about the step, unlike those of a crash."""
 

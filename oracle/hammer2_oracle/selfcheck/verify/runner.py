@@ -33,7 +33,6 @@ from hammer2_proofs.support.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import REDRAW_SECONDS, progress_display
 from hammer2_proofs.support.status import ExitStatus, worst
 
-PROGRESS_SECONDS = 20
 NOT_KEPT: Final = "its pass was not stored, because its inputs were edited or the run was interrupted; run it again"
 
 
@@ -156,12 +155,8 @@ def run_steps(
     def show_progress() -> None:
         names = ", ".join(step.name for step in queue.busy if step not in ended)
         work = f"now running {names}" if names else "storing results"
-        running = f"{work} ({counted(queue.started, 'task')} started so far)"
         with announcing:
-            update(0, running)
-            if not sys.stderr.isatty():
-                finished = f"{len(done) - reused} of {counted(len(runnable), 'step')} finished"
-                click.echo(f"verify: {finished} after {time.monotonic() - started:.0f} s; {running}", err=True)
+            update(0, f"{work} ({counted(queue.started, 'task')} started so far)")
 
     share = "" if len(runnable) == len(steps) else f"{len(runnable)} of "
     click.echo(f"verify: running {share}{counted(len(steps), 'step')}, {counted(jobs, 'task')} at a time", err=True)
@@ -181,7 +176,7 @@ def show_failure(step: Step, rule: str) -> None:
 
 
 def _await(futures: Sequence[Future[None]], show_progress: Callable[[], object]) -> None:
-    while wait(futures, REDRAW_SECONDS if sys.stderr.isatty() else PROGRESS_SECONDS).not_done:
+    while wait(futures, REDRAW_SECONDS).not_done:
         show_progress()
     for future in futures:
         future.result()

@@ -41,6 +41,7 @@ WORKER: Final = ThreadPoolExecutor(max_workers=1)
 """Solvers run in this thread, so that the main thread can respond to Ctrl-C."""
 # A fork does not inherit that thread, and would wait for it forever.
 os.register_at_fork(after_in_child=lambda: ThreadPoolExecutor.__init__(WORKER, max_workers=1))
+_IS_IN_WORKER: Final = ContextVar("is_in_worker", default=False)
 # The garbage collector may free a term in the main thread while the worker solves, which z3 must be told.
 z3.Z3_enable_concurrent_dec_ref(z3.main_ctx().ref())
 
@@ -167,8 +168,12 @@ def _illustrated(obligation: Obligation, result: Result) -> Result:
 
 
 def _in_worker[Reply](query: Callable[[], Reply]) -> Reply:
+    if _IS_IN_WORKER.get():  # a callback of an obligation makes a query of its own
+        return query()
+    context = copy_context()
+    context.run(_IS_IN_WORKER.set, True)
     try:
-        answer = WORKER.submit(copy_context().run, query)
+        answer = WORKER.submit(context.run, query)
         while not answer.done():
             wait([answer], POLL_SECONDS)
         return answer.result()
@@ -238,7 +243,7 @@ def _situation(question: Sequence[Truth], model: Callable[[z3.ExprRef], z3.ExprR
 
 def find_model(conditions: Sequence[Truth]) -> "Found":
     """Ask z3 for a model of the conditions."""
-    return _ask("z3", conditions, min(TIMEOUT_SECONDS, _LIMIT.get()))
+    return _in_worker(partial(_ask, "z3", conditions, min(TIMEOUT_SECONDS, _LIMIT.get())))
 
 
 def search(solver: z3.Solver, timeout: float, *assumptions: z3.BoolRef) -> "Found":
@@ -253,10 +258,11 @@ def check_in_time(solver: z3.Solver, *assumptions: z3.BoolRef) -> z3.CheckSatRes
     def ask(conditions: Sequence[Truth], seconds: float) -> Found:
         nonlocal answer
         solver.set("timeout", _milliseconds(seconds))
+        solver.set("ctrl_c", False)
         answer = solver.check(*conditions)
         return "gave up" if answer == z3.unknown else None
 
-    if (reason := _ask("z3", assumptions, _LIMIT.get(), ask)) not in (None, "gave up"):
+    if (reason := _in_worker(partial(_ask, "z3", assumptions, _LIMIT.get(), ask))) not in (None, "gave up"):
         raise NoAnswer(reason)
     return answer
 

@@ -20,7 +20,8 @@ from hammer2_proofs.engines.smt.obligations import (
     discharge,
     script,
 )
-from hammer2_proofs.engines.smt.values import Bits, Optional, Truth
+from hammer2_proofs.engines.smt.regressions import witness
+from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, negation
 
 X, Y = z3.Ints("x y")
 P = z3.Bool("p")
@@ -112,14 +113,22 @@ def test_unconstrained_variable_gets_a_default_value(solver: Solver) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seconds", [0.01, 0.5])
-def test_ctrl_c_ends_a_proof(seconds: float) -> None:
+@pytest.mark.parametrize(("way", "seconds"), [("discharge", 0.01), ("discharge", 0.5), ("own", 0.1), ("witness", 0.1)])
+def test_ctrl_c_ends_a_proof(way: str, seconds: float) -> None:
     question = hard_obligation()
+    refutation = z3.And(*question.hypotheses, negation(question.goal))
+    solver = z3.SimpleSolver()
+    solver.add(refutation)
+    ways = {
+        "discharge": lambda: discharge(question, "z3", timeout=60),
+        "own": lambda: check_in_time(solver),
+        "witness": lambda: witness(refutation),
+    }
     timer = threading.Timer(seconds, os.kill, (os.getpid(), signal.SIGINT))
 
     def prove() -> None:
         timer.start()  # inside pytest.raises, or an early signal would end the whole test session
-        discharge(question, "z3", timeout=60)
+        ways[way]()
 
     started = time.process_time()
     with pytest.raises(KeyboardInterrupt):
