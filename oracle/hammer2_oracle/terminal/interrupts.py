@@ -4,6 +4,7 @@ import os
 import signal
 import sys
 import threading
+import traceback
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from enum import Enum, auto
@@ -83,6 +84,13 @@ def _is_unsafe(frame: FrameType | None) -> bool:
     return frame is not None and frame.f_code.co_name in ("from_param", "on_unraisable", "_owe")
 
 
+def _release_frames(error: BaseException | None) -> None:
+    """Finalize half-built objects now, while the hook keeps their errors from the user."""
+    while error is not None:
+        traceback.clear_frames(error.__traceback__)
+        error = error.__context__
+
+
 @contextmanager
 def insistent_interrupts(block: Block) -> Iterator[Callable[[], None]]:
     """Stop the block with KeyboardInterrupt at the first signal, wherever that lands.
@@ -99,7 +107,11 @@ def insistent_interrupts(block: Block) -> Iterator[Callable[[], None]]:
                 for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
                     if signal.getsignal(number) not in (signal.SIG_IGN, None):  # nohup ignores SIGHUP
                         cleanup.callback(signal.signal, number, signal.signal(number, listener.on_signal))
-            yield listener.check
+            try:
+                yield listener.check
+            except KeyboardInterrupt as interrupt:
+                _release_frames(interrupt)
+                raise
     except click.ClickException, OSError:  # these name a cause that the user must know
         raise
     except Exception:

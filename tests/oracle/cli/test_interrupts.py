@@ -1,10 +1,12 @@
 """A signal ends a command quietly, wherever it lands. Until then, a log shows that the command runs."""
 
 import ctypes
+import gc
 import signal
 import sys
 import threading
 from contextlib import suppress
+from operator import attrgetter
 
 import click
 import pytest
@@ -53,6 +55,15 @@ class InterruptedArgument:
         return value
 
 
+class InterruptedConstructor:
+    def __init__(self):
+        signal.raise_signal(signal.SIGTERM)
+        self.resources = []
+
+    def __del__(self):
+        self.resources.clear()
+
+
 def signal_in_a_call_of_c():
     function = ctypes.CDLL(None).abs
     function.argtypes = [InterruptedArgument]
@@ -76,9 +87,12 @@ def run_as_command(monkeypatch):
     return run
 
 
-@pytest.mark.parametrize("send", [InterruptedFinalizer, signal_in_a_call_of_c, signal_that_causes_an_error])
-def test_the_first_signal_stops_a_command(run_as_command, send):
+@pytest.mark.parametrize(
+    "send", [InterruptedFinalizer, InterruptedConstructor, signal_in_a_call_of_c, signal_that_causes_an_error]
+)
+def test_the_first_signal_stops_a_command(run_as_command, send, monkeypatch):
     ended = []
+    monkeypatch.setattr(sys, "unraisablehook", ended.append)
 
     def work():
         send()
@@ -86,8 +100,11 @@ def test_the_first_signal_stops_a_command(run_as_command, send):
             wait_until(lambda: False)
         ended.append(True)
 
-    result = run_as_command(work)
-    assert (result.exit_code, len(result.stderr.splitlines()), ended) == (ExitStatus.UNDECIDED, 1, [])
+    status, errors = attrgetter("exit_code", "stderr")(
+        run_as_command(work)
+    )  # the result would keep the traceback alive
+    gc.collect(1)
+    assert (status, len(errors.splitlines()), ended) == (ExitStatus.UNDECIDED, 1, [])
 
 
 def test_a_command_that_has_caught_the_interrupt_is_left_to_finish(run_as_command):
