@@ -464,13 +464,13 @@ def after_success_each_node_has_the_new_element_or_is_marked(cparent: Cluster, k
 
 
 def a_refused_creation_is_undone(supplied: Cluster | None, result: Created) -> bool:
-    """A new element is released. A supplied one is returned, and each node has it detached or is marked."""
+    """A new element is released. A supplied one is returned, and is detached wherever it has no error and no mark."""
     error, element = result
     if not error:
         return supplied is None or element is supplied
     if supplied is None:
         return element is None
-    return element is supplied and all(chain is None or chain.parent is None for chain in copies(supplied))
+    return element is supplied and all(each is None or each.error or each.parent is None for each in copies(supplied))
 
 
 def after_success_each_node_has_the_name_or_is_marked(

@@ -39,6 +39,7 @@ BY_Z3: Final = (*OPERATIONS, "failures.store", "failures.read_roots", "vote.deci
 NO_CASE: Final = "CrossHair has no arguments for it"
 
 type Group = Sequence[str]
+"""The names of modules, or of functions with their module."""
 
 
 def findings_for(folder: Path, groups: Iterable[Group], masters: int, more_faults: int = 0) -> Generator[Finding]:
@@ -58,30 +59,35 @@ def _examine(folder: Path, masters: int, more_faults: int, group: Group) -> list
 
     logging.disable()  # a copy may log, and the time of a record differs between two runs of a path
     port, findings = Port(folder), []
-    named = {module for each in (*BEYOND_THE_THEOREM, *OTHER_MODULES) for module in each}
-    modules = group or [file.stem for file in port.trees if file.stem not in {*named, "__init__"}]
     with patch.object(icontract._checkers, "decorate_with_checker", with_preconditions_only), port.imported():  # noqa: SLF001 - it has no hook
         from hammer2_proofs.plain.contracts.cases import CASES
         from hammer2_proofs.plain.contracts.paths import explore
 
-        for module in modules:
-            checked = _with_contracts(module)
-            for name in dict.fromkeys([*checked, *(name for name in CASES if name.startswith(f"{module}."))]):
-                if name not in checked or name not in CASES:
-                    reason = NO_CASE if name in checked else "it is missing, or has no contract"
-                    findings.append(Finding(name, Verdict.NOT_CONFIRMED, reason))
-                    continue
-                case = CASES[name]._replace(most_faults=CASES[name].most_faults + more_faults)
-                findings.append(explore(port, name, case, masters))
-                if findings[-1].verdict is Verdict.REFUTED:
-                    return findings
+        checked = [name for file in port.trees for name in _with_contracts(file.stem)]
+        for name in filter(partial(_is_in, group), dict.fromkeys([*CASES, *checked])):
+            if name not in checked or name not in CASES:
+                reason = NO_CASE if name in checked else "it is missing, or has no postcondition"
+                findings.append(Finding(name, Verdict.NOT_CONFIRMED, reason))
+                continue
+            case = CASES[name]._replace(most_faults=CASES[name].most_faults + more_faults)
+            findings.append(explore(port, name, case, masters))
+            if findings[-1].verdict is Verdict.REFUTED:
+                break
     return findings
+
+
+def _is_in(group: Group, name: str) -> bool:
+    if not group:
+        return not any(each and _is_in(each, name) for each in (*BEYOND_THE_THEOREM, *OTHER_MODULES))
+    return name in group or name.partition(".")[0] in group
 
 
 def _with_contracts(module: str) -> list[str]:
     members: dict[str, Any] = vars(sys.modules[f"{PACKAGE}.{module}"]) if f"{PACKAGE}.{module}" in sys.modules else {}
     own = {
-        name: each for name, each in members.items() if inspect.isfunction(each) and each.__module__.endswith(module)
+        name: each
+        for name, each in members.items()
+        if inspect.isfunction(each) and each.__module__ == f"{PACKAGE}.{module}"
     }
     return [f"{module}.{name}" for name, function in own.items() if getattr(function, "__postconditions__", None)]
 

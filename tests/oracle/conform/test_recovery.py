@@ -43,7 +43,9 @@ def run(*words):
 
 
 def offer(parts, code=""):
-    Path("mine.py").write_text(f"import port\n{code}\nport.harness.serve('mine', '1', 'repaired', {parts})\n")
+    Path("mine.py").write_text(
+        f"import port\n{code}\nport.note_broken_postconditions()\nport.harness.serve('mine', '1', 'repaired', {parts})\n"
+    )
 
 
 def edit(file, old, new):

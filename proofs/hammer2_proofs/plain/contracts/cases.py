@@ -316,9 +316,8 @@ CASES: Final = {
     "vote.resolve": Case(decide),
     "vote.winners": Case(winners, 0),
     "marks.new_marks": Case(new_marks),
-    **{
-        f"accessors.{name}": Case(of_a_cluster) for name in ("type", "modified", "bref", "rdata", "wdata", "isunlinked")
-    },
+    **{f"accessors.{name}": Case(of_a_cluster, 1) for name in ("type", "modified", "bref", "rdata", "wdata")},
+    "accessors.isunlinked": Case(of_a_cluster),
     "accessors.need_resize": Case(need_resize),
     "accessors.set_chainflags": Case(with_flags),
     "accessors.clr_chainflags": Case(with_flags),
