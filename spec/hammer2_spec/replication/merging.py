@@ -22,7 +22,7 @@ Content = Hashable
 
 
 class Write(NamedTuple):
-    """The change that one batch makes to one name."""
+    """One change to one name. A batch can have several."""
 
     base: Content
     """The content that its writer had seen; see ``base_of``."""

@@ -151,7 +151,7 @@ def _damage(source: SoftView, lost: Collection[bytes], waiting: Collection[bytes
     outcome = "all other writes are merged"
     if waiting:
         outcome = (
-            f"so the writes that replace or remove {_listed(waiting)} wait too; "
+            f"so the writes to {_listed(waiting)} wait too; "
             "if the lost content came from those files, get it from the masters first"
         )
     return f"node {source.node}: {_listed(lost)} cannot be read, {outcome}; {source.remedy}" if lost else ""
