@@ -38,12 +38,19 @@ return 0""",
 """A mount takes the newest of any majority, and writes nothing."""
 NO_RESTAMP = Edit("hammer2_plain.failures:unmark_newest", "disks.restamp(slot, first)", "0")
 NO_PROMISE = Edit("hammer2_plain.failures:recover", "disks.promise(slot, first)", "0")
+NO_CONTRACT = Edit(
+    "hammer2_plain.recovery_contracts:success_begins_a_new_epoch",
+    "is_restamped and pfs.tid > OLD.pfs.tid and pfs.tid % EPOCH == 0",
+    "True",
+)
+"""The port's own contract would stop a simpler mount before it can do harm."""
 ONE_CLIENT = ("--accept=one-client", "--accept=no-concurrency", "--accept=no-partition")
 
 
 def copy_with(folder, *edits):
     assert CliRunner().invoke(main, ["harness", "plain", str(folder)]).exit_code == 0
-    (folder / "hammer2_plain" / edits[0].file.name).write_text(edited_text(*edits))
+    for of_one_file in (edits, [NO_CONTRACT]):
+        (folder / "hammer2_plain" / of_one_file[0].file.name).write_text(edited_text(*of_one_file))
     return folder
 
 
@@ -83,7 +90,7 @@ def test_a_load_tries_each_master_until_a_read_succeeds(failing):
     """No case of conform has a read that fails."""
     chains = [structures.Chain(structures.Blockref(), hmp=node) for node in range(3)]
     pfs = structures.Pfs([PfsType.MASTER] * 3, 3)
-    cluster = structures.Cluster(pfs, nchains=3, array=[structures.Item(chain) for chain in chains])
+    cluster = structures.Cluster(pfs, refs=1, nchains=3, array=[structures.Item(chain) for chain in chains])
 
     def read(chain, iocb):
         if chain.hmp < failing:
@@ -170,6 +177,6 @@ def test_the_design_passes_a_few_runs():
     ids=["all masters", "naive majority"],
 )
 def test_the_design_fails_with_a_simpler_mount(edits, rule):
-    with injected(*edits), pytest.raises(AssertionError) as failure:
+    with injected(*edits, NO_CONTRACT), pytest.raises(AssertionError) as failure:
         check_implementation(Design, seed=1)
     assert failure.value.rule == rule

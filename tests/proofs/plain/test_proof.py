@@ -8,19 +8,20 @@ from pathlib import Path
 import click
 import pytest
 
+from hammer2_plain import marks, vote
 from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.plain.copies import Unfit
-from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.plain.folder import Port, postconditions_of, preconditions_of
 from hammer2_proofs.plain.run import Proof
-from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
 from tests.support.port_kit import copy_of_the_port, replace_once
 
 EDITS = read_bugs(Path(__file__).with_name("port_bugs.toml"))
 CONTRACTS = [
-    (module, *found)
-    for module in ("vote", "marks")
-    for found in re.findall(r"@icontract\.(\w+)\((\w+)\)", (PLAIN_PORT / f"{module}.py").read_text())
+    (module, decorator, condition.__name__)
+    for module, function in (("vote", vote.winners), ("vote", vote.decide), ("marks", marks.new_marks))
+    for decorator, conditions in (("require", preconditions_of), ("ensure", postconditions_of))
+    for condition in conditions(function)
 ]
 IN_CI = {
     "half is a quorum",
@@ -81,7 +82,8 @@ def test_every_function_of_the_votes_and_the_marks_is_proved_and_any_other_is_na
 @pytest.mark.parametrize(("module", "decorator", "contract"), CONTRACTS)
 def test_a_copy_without_one_of_the_contracts_is_refused(module, decorator, contract, tmp_path):
     package = copy_of_the_port(tmp_path)
-    replace_once(package / f"{module}.py", f"@icontract.{decorator}({contract})\n", "")
+    file = package / f"{module}.py"
+    file.write_text(file.read_text().replace(f"@icontract.{decorator}({contract})\n", ""))
     assert f"lacks the contract {contract}" in report_on(package, 1)
 
 
