@@ -56,9 +56,19 @@ def peek(client: Client, key_beg: int, key_end: int) -> None:
     require_answer(client, found, key_next, key_beg, key_end)
     if found is not None:
         require_access(client, found, client.unlisted, "a search")
+        if not found.error:
+            require_kind(client, found)
         locking.drop(client.nodes, found)
     if client.directory.error:
         unlock_all(client)
+
+
+def require_kind(client: Client, file: Any) -> None:
+    """Check the type and the size that the accessors report."""
+    kind = client.nodes.kind
+    assert accessors.type(file) == kind.type, "a file must have its type"
+    assert not accessors.need_resize(file, kind.bytes), "a file must have its size"
+    assert accessors.need_resize(file, 2 * kind.bytes), "a file must have no other size"
 
 
 def require_answer(client: Client, found: Any, key_next: int, key_beg: int, key_end: int) -> int | None:
@@ -204,6 +214,7 @@ def create(client: Client, key: int) -> None:
 
 def delete(client: Client) -> None:
     """Delete the locked file."""
+    assert topology.delete(client.nodes, None, client.file, flags=0), "a delete without a directory must be refused"
     tried = client.able(client.unlisted | client.unread)
     error = topology.delete(client.nodes, client.directory, client.file, flags=0)
     if end_write(client, with_room(client, tried), error, "delete"):
