@@ -6,6 +6,7 @@ import pytest
 from click import ClickException
 
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.plain.reach import Standing
 from hammer2_proofs.plain.run import KEYS, Case, Proof, cases_for
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
@@ -114,11 +115,22 @@ def test_no_pass_is_possible_before_the_proof_has_reached_each_operation():
         proof.require_all_operations()
     assert proof.run_induction([move, Case(1, "soft", "mount")]) is ExitStatus.AGREE
     proof.require_all_operations()
-    left = " ".join(proof.not_proved())
+    left = " ".join(proof.reach.not_proved())
     assert [
         name for name in ("modsync", "failures.py", "healing.py", "lookups.py", "topology.py") if name in left
     ] == []
     assert "restart_at_the_directory" in left  # a search calls it only in a branch that these steps never take
+
+
+@pytest.mark.long
+def test_a_line_counts_as_reached_only_after_the_step_on_enough_nodes(tmp_path):
+    old = "    masters = masters_of(pfs, is_soft)\n"
+    new = f"{old}    if len(masters) > 2:\n        masters = set(masters)\n"
+    proof, gaps = Proof(edited_copy(tmp_path, {"file": "failures.py", "old": old, "new": new})), []
+    for nodes in (2, 3):
+        assert proof.run_induction([Case(nodes, "hard", "store", keys=1)], in_parallel=False) is ExitStatus.AGREE
+        gaps.append("store" in [function.name for function in proof.reach.having(Standing.PARTLY_PROVED)])
+    assert gaps == [True, False]
 
 
 def test_a_copy_without_an_operation_of_the_theorem_is_refused(tmp_path):

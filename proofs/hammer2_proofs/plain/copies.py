@@ -1,5 +1,6 @@
 """Find the package ``hammer2_plain`` in a user's folder, and let the checks import it in place of the installed one."""
 
+import logging
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -63,17 +64,20 @@ class _FromSource(SourceFileLoader):
 
 @contextmanager
 def importing(package: Path) -> Iterator[None]:
-    """Meanwhile, ``hammer2_plain`` is this package. Nothing stays in its folder or in ``sys.modules``."""
+    """Meanwhile, ``hammer2_plain`` is this package, and logs nothing. Its folder and ``sys.modules`` keep no trace."""
     hidden = {name: sys.modules.pop(name) for name in _modules_of_the_port()}
     attributes: dict[str, object] = {name: vars(plain).pop(name) for name in CHECKS if name in vars(plain)}
     folder = str(package.absolute())
     loader = _FromSource(PACKAGE, str(package.absolute() / "__init__.py"))
     sys.path_importer_cache[folder] = FileFinder(folder, (_FromSource, [".py"]))
+    disabled = logging.root.manager.disable
+    logging.disable()  # the messages of many thousand runs would bury the report
     try:
         sys.modules[PACKAGE] = module_from_spec(cast("ModuleSpec", spec_from_loader(PACKAGE, loader)))
         loader.exec_module(sys.modules[PACKAGE])
         yield
     finally:
+        logging.disable(disabled)
         sys.path_importer_cache.pop(folder, None)
         for name in _modules_of_the_port():
             del sys.modules[name]

@@ -1,19 +1,33 @@
 """The modules of the plain port, or of a copy of it."""
 
-import ast
 import inspect
 import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from importlib import import_module
 from pathlib import Path
 from types import FunctionType, ModuleType
-from typing import Any, Final, TypeGuard
+from typing import Any, Final
 
 from hammer2_proofs.engines.interpreter.limits import Refused
+from hammer2_proofs.engines.interpreter.messages import Counters
 from hammer2_proofs.engines.interpreter.modules import checked
+from hammer2_proofs.engines.interpreter.visits import Statement
 from hammer2_proofs.plain.copies import PACKAGE, Unfit, importing, package_in
+from hammer2_proofs.plain.counters import STRUCTURES, counters_of
+from hammer2_proofs.plain.reach import Code, code_of
 from hammer2_spec import vocabulary
+
+# A cause that has its own remedy gives it behind a semicolon. These are for all others.
+REWRITE: Final = "rewrite it with what docs/reference/prove-folder.md#the-dialect allows"
+KEEP_THE_TYPES: Final = "the theorem has got this from the copy, so return and store the same types as the plain port"
+RESTORE: Final = "restore it from a new copy, which `hammer2-cluster harness plain FOLDER` writes"
+
+
+def with_a_remedy(cause: str, remedy: str) -> str:
+    """Add a remedy to a cause that has none."""
+    return cause if "; " in cause else f"{cause}; {remedy}"
 
 
 class Port:
@@ -25,10 +39,17 @@ class Port:
             self.trees: Final = checked(self.package, PACKAGE, vocabulary)
         except Refused as refused:
             raise self.outside_the_dialect(refused.file, refused.line, refused.cause) from None
-        functions = [(file, node) for file, tree in self.trees.items() for node in ast.walk(tree) if _has_code(node)]
-        self.entries: Final = {(str(file.absolute()), node.body[0].lineno): (file, node) for file, node in functions}
-        """The functions, by their file and the line of their first statement."""
         self._modules: dict[str, ModuleType] = {}
+
+    @cached_property
+    def code(self) -> list[Code]:
+        """The functions that a run should reach."""
+        return code_of(self.trees)
+
+    @cached_property
+    def statements(self) -> frozenset[Statement]:
+        """All their statements."""
+        return frozenset(statement for function in self.code for statement in function.statements)
 
     @contextmanager
     def imported(self) -> Iterator[None]:
@@ -42,7 +63,9 @@ class Port:
             return import_module(f"{PACKAGE}.{file.stem}")
         except Exception as error:  # noqa: BLE001 - a definition can fail in many ways
             cause = traceback.format_exception_only(error)[-1].strip().partition("\n")[0]
-            raise Unfit(*self.place_of(error) or (file, 1), cause) from None
+            raise Unfit(
+                *self.place_of(error) or (file, 1), f"{cause}; correct this line, so that the module can be imported"
+            ) from None
 
     def function(self, dotted: str) -> Callable[..., Any]:
         """Return a function by its module and name."""
@@ -53,11 +76,15 @@ class Port:
         """Return a class of structures.py."""
         return self._defined(f"structures.{name}", type, "class")
 
+    def counters(self) -> Counters:
+        """Return the new fields that only count."""
+        return counters_of(map(self.structure, STRUCTURES), self.trees.values())
+
     def _defined(self, dotted: str, kind: type, word: str) -> Any:
         module, name = dotted.split(".")
         found = getattr(self._modules.get(module), name, None)
         if not isinstance(found, kind):
-            raise Unfit(self.package / f"{module}.py", 1, f"the {word} {name} is missing")
+            raise Unfit(self.package / f"{module}.py", 1, f"the {word} {name} is missing; {RESTORE}")
         return found
 
     def has(self, file: str) -> bool:
@@ -76,22 +103,18 @@ class Port:
     def unfit(self, function: Callable[..., Any], cause: str) -> Unfit:
         """Return the error for a function."""
         code = inspect.unwrap(function).__code__
-        return Unfit(self.shown(code.co_filename), code.co_firstlineno, cause)
+        return Unfit(self.shown(code.co_filename), code.co_firstlineno, with_a_remedy(cause, RESTORE))
 
     def unfit_structure(self, name: str, cause: str) -> Unfit:
         """Return the error for a class of structures.py."""
         file = self.package / "structures.py"
         lines = [node.lineno for node in self.trees[file].body if getattr(node, "name", "") == name]
-        return Unfit(file, min(lines, default=1), cause)
+        return Unfit(file, min(lines, default=1), with_a_remedy(cause, RESTORE))
 
     def outside_the_dialect(self, file: str, line: int, cause: str) -> Unfit:
         """Return the error for a refusal of the interpreter."""
-        return Unfit(self.shown(file), line, f"outside the dialect: {cause}")
-
-
-def _has_code(node: ast.AST) -> TypeGuard[ast.FunctionDef]:
-    """The methods of a protocol have only a docstring."""
-    return isinstance(node, ast.FunctionDef) and (len(node.body) > 1 or ast.get_docstring(node) is None)
+        remedy = REWRITE if self.has(str(Path(file).absolute())) else KEEP_THE_TYPES
+        return Unfit(self.shown(file), line, f"outside the dialect: {with_a_remedy(cause, remedy)}")
 
 
 def preconditions_of(function: Callable[..., Any]) -> list[Callable[..., Any]]:

@@ -1,10 +1,12 @@
 """A goal of the proof, and the answer to it."""
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
 
+from hammer2_proofs.engines.interpreter.visits import Statement
 from hammer2_proofs.engines.smt.obligations import Status
 
 
@@ -34,8 +36,8 @@ class Goal(NamedTuple):
     kind: Kind
     counterexample: Callable[[float], str | None]
     """Takes the CPU time for one query. Returns an executed counterexample, or None. Raises Undecided or Unfit."""
-    visited: Iterable[tuple[str, int, object]]
-    """The ``visited`` of its interpreter."""
+    reached: Callable[[AbstractSet[Statement], float], set[Statement]]
+    """After the proof, returns those of some statements that its runs reach. Goals may share this."""
 
 
 @dataclass(frozen=True)

@@ -3,7 +3,7 @@
 import inspect
 import sys
 import time
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
@@ -13,12 +13,14 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
-from hammer2_proofs.engines.interpreter.circuit import Undecided, scope
+from hammer2_proofs.engines.interpreter.circuit import GaveUp, Undecided, scope
 from hammer2_proofs.engines.interpreter.limits import Refused
+from hammer2_proofs.engines.interpreter.visits import Statement
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.copies import require_functions
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Answer, Goal, Kind
+from hammer2_proofs.plain.reach import Reach
 from hammer2_proofs.plain.sequences import steps
 from hammer2_proofs.plain.testing import SHIPPED_CALLERS, Request, failure_of
 from hammer2_proofs.plain.votes import goals as votes
@@ -74,10 +76,8 @@ class Proof:
     folder: Path
     timeout: float = QUERY_SECONDS
     answers: list[Answer] = field(default_factory=list)
-    covered: set[tuple[str, int]] = field(default_factory=set)
-    """The file and the line of each statement that a goal has run."""
-    reached: set[tuple[str, int]] = field(default_factory=set)
-    """Those with which a function begins that a proved run of the induction enters."""
+    reached: set[Statement] = field(default_factory=set)
+    """The statements of the port for which z3 has found a run of a proved goal."""
 
     def __post_init__(self) -> None:
         if sys.flags.optimize:
@@ -92,16 +92,21 @@ class Proof:
 
     def run(self, slots: int, announce: Callable[[str], object] = lambda _: None) -> ExitStatus:
         """Prove the goals on the votes for up to so many slots. Raises Unfit."""
+        of_operations = {statement for name in self._operations for statement in self._statements_of(name)}
+        wanted = self._port.statements - of_operations  # only the induction says what an operation must do
         with self._port.imported(), scope():
+            goals: list[Goal] = []
             try:
                 for goal in votes.goals(self._port, self._original, slots):
                     announce(f"{goal.function}: {goal.theorem}, up to {slots} slots")
                     self.answers.append(answer := self._answer(goal, slots))
                     if answer.status is not Status.PROVED:
                         return STATUS.get(answer.status, ExitStatus.UNDECIDED)
-                    self.covered |= {(file, line) for file, line, _ in goal.visited}
+                    goals.append(goal)
             except Refused as refused:
                 raise self._port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
+            for reached in dict.fromkeys(goal.reached for goal in goals):
+                self.reached |= reached(wanted - self.reached, self.timeout)
         return ExitStatus.AGREE
 
     def _answer(self, goal: Goal, slots: int) -> Answer:
@@ -109,6 +114,8 @@ class Proof:
         try:
             found = goal.counterexample(self.timeout)
             status, detail = (Status.PROVED, "") if found is None else (Status.REFUTED, found)
+        except GaveUp as reason:
+            status, detail = Status.UNDECIDED, f"{reason}; raise --timeout, lower --slots, or simplify the edit"
         except Undecided as reason:
             status, detail = Status.UNDECIDED, str(reason)
         seconds = time.process_time() - started
@@ -134,9 +141,8 @@ class Proof:
                             return status
         return ExitStatus.AGREE
 
-    def _record(self, answer: Answer, reached: set[tuple[str, int]]) -> ExitStatus:
+    def _record(self, answer: Answer, reached: set[Statement]) -> ExitStatus:
         self.answers.append(answer)
-        self.covered |= reached
         self.reached |= reached
         return STATUS.get(answer.status, ExitStatus.UNDECIDED)
 
@@ -145,26 +151,30 @@ class Proof:
         try:
             from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
 
-            return Induction(case.slots, case.keys, case.family, port, self.reached)
+            return Induction(case.slots, case.keys, case.family, port)
         except (ImportError, AttributeError, TypeError) as error:
-            raise click.ClickException(f"{port.package}: the theorem cannot use this copy: {error}") from None
+            remedy = "keep the plain port's names, and give each new field a default"
+            raise click.ClickException(f"{port.package}: the theorem cannot use this copy: {error}; {remedy}") from None
         except Refused as refused:
             raise port.outside_the_dialect(refused.file, refused.line, refused.cause) from None
 
-    def _induct(self, induction: "Induction", case: Case) -> tuple[Answer, set[tuple[str, int]]] | str:
-        """Return the answer to a goal and the functions that are reached, or else the cause of a refusal."""
+    def _induct(self, induction: "Induction", case: Case) -> tuple[Answer, set[Statement]] | str:
+        """Return the answer to a goal and the statements that are reached, or else the cause of a refusal."""
         statement = f"z3 has examined the step {case.step} on {case.nodes}."
-        goal = Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, partial(induction.prove, case.step), ())
+        prove = partial(induction.prove, case.step)
+        goal = Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, prove, induction.reached)
         try:
             with scope():
-                return self._answer(goal, case.slots), induction.reached
+                answer = self._answer(goal, case.slots)
+                is_proved = answer.status is Status.PROVED
+                return answer, goal.reached(self._port.statements - self.reached, self.timeout) if is_proved else set()
         except Refused as refused:
             return self._port.outside_the_dialect(refused.file, refused.line, refused.cause).message
         except click.ClickException as error:
             return error.message
 
     def run_tests(self) -> ExitStatus:
-        """Test what the induction leaves out: larger clusters, and indirect blocks. Only a failure gives an answer."""
+        """Test larger clusters, and indirect blocks. Only a failure gives an answer. Raises ClickException."""
         for request in (Request(self.folder, "machine"), Request(self.folder, "tree", callers=SHIPPED_CALLERS)):
             if report := failure_of(request):
                 statement = "z3 has proved the theorem within its bounds, but this run goes beyond them."
@@ -177,21 +187,21 @@ class Proof:
 
     def require_all_operations(self) -> None:
         """After a pass, raise Unfit unless a proved run has entered each operation of the theorem in this copy."""
-        reached = {(file, self._port.entries[file, line][1].name) for file, line in self.reached}
         for name, function in self._operations.items():
-            code = inspect.unwrap(function).__code__
-            if (code.co_filename, code.co_name) not in reached:
+            if self.reached.isdisjoint(self._statements_of(name)):
                 raise self._port.unfit(function, f"no run of the theorem reaches {name} in this copy")
+
+    def _statements_of(self, operation: str) -> set[Statement]:
+        code = inspect.unwrap(self._operations[operation]).__code__
+        namesakes = [function for function in self._port.code if function.name == code.co_name]
+        return {each for function in namesakes for each in function.statements if each.file == code.co_filename}
 
     def theorems(self, slots: int) -> list[Answer]:
         """Return the answers on the votes and the marks for one number of slots."""
         others = Kind.STRENGTH, Kind.INDUCTION, Kind.TEST
         return [answer for answer in self.answers if answer.slots == slots and answer.kind not in others]
 
-    def not_proved(self) -> Iterator[str]:
-        """After a pass, name each file that no goal covers, and the other functions that none covers."""
-        for file in self._port.trees:
-            functions = {entry: node.name for entry, (home, node) in self._port.entries.items() if home == file}
-            left = [name for entry, name in functions.items() if entry not in self.covered]
-            if left:
-                yield file.name if len(left) == len(functions) else f"{file.name} ({', '.join(left)})"
+    @property
+    def reach(self) -> Reach:
+        """What the goals so far have reached."""
+        return Reach(self._port.code, self.reached)

@@ -20,13 +20,15 @@ from unittest.mock import patch
 import click
 
 from hammer2_cluster.core.program import from_here, pasted
+from hammer2_proofs.plain.blame import origin_of, refuse_a_lacking_call
 from hammer2_proofs.plain.copies import Unfit, how_to_run_on, importing, package_in, require_functions
-from hammer2_proofs.support.broken_rule import BROKEN_RULE, first_frames, rule_broken_by
+from hammer2_proofs.support.broken_rule import BROKEN_RULE, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.paths import EXAMPLES
 from hammer2_proofs.support.pieces import NotPassed
+from hammer2_proofs.support.status import ExitStatus
 
 if TYPE_CHECKING:
     from hammer2_proofs.plain.threads.interleave import Scenario
@@ -112,7 +114,7 @@ def _unfit(request: Request, error: BaseException) -> Unfit:
 
 
 def failure_of(request: Request) -> str | None:
-    """Run all pieces of one part in this process. Return the report of its failure, if it has one."""
+    """Run all pieces of one part in this process. Return the report of its failure, if it has one. Raises Unfit."""
     try:
         with _reported_checks(request) as checks:
             for check in checks:
@@ -123,20 +125,23 @@ def failure_of(request: Request) -> str | None:
 
 
 def _run(request: Request, number: int) -> None:
-    with _reported_checks(request) as checks:
-        print(checks[number]())
+    try:
+        with _reported_checks(request) as checks:
+            print(checks[number]())
+    except Unfit as unfit:
+        raise NotPassed(unfit.message, ExitStatus.BAD_INPUT) from None
 
 
 @contextmanager
 def _reported_checks(request: Request) -> Iterator[list[Callable[[], str]]]:
-    """Yield the checks of one part, and turn whatever they raise into NotPassed."""
+    """Yield the checks of one part, and turn whatever they raise into NotPassed, except Unfit."""
     try:
         with _checks(request) as checks:
             yield checks
-    except NotPassed:
+    except NotPassed, Unfit:
         raise
     except BaseException as error:  # noqa: BLE001 - an edited copy can raise anything
-        raise _failure(f"{rule_broken_by(error)}\n{first_frames(error)}", request) from None
+        raise _failure(f"{rule_broken_by(error)}\n{origin_of(error)}", request) from None
 
 
 def _failure(report: str, request: Request) -> NotPassed:
@@ -248,6 +253,8 @@ def _search(request: Request, callers: ModuleType, scenarios: list["Scenario"], 
             with cpu_limit(MAX_CPU_SECONDS, None):
                 schedules += search(scenario, functions, layer, request.schedule)
         except Failure as failure:
+            if failure.exception is not None:
+                refuse_a_lacking_call(failure.exception)
             replay = request._replace(deep=False, scenario=str(scenario), schedule=failure.choices)
             raise _failure(f"{failure}\n", replay) from None
     return f"Threads, scenarios {start + 1} to {start + len(own)} of {len(scenarios)}: schedules passed: {schedules:,}"

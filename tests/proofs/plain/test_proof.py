@@ -1,5 +1,6 @@
 """The proof of the votes rejects wrong copies, and accepts harmless edits."""
 
+import json
 import py_compile
 import re
 import sys
@@ -7,10 +8,13 @@ from pathlib import Path
 
 import click
 import pytest
+from click.testing import CliRunner
 
+from hammer2_oracle.cli import main
 from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.plain.reach import Standing
 from hammer2_proofs.plain.run import Proof
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
@@ -41,6 +45,22 @@ IN_CI = {
     "common idioms",
 }
 
+SIZE_OF = "def size_of(chain):\n    if chain.bytes == 7:\n        return 1\n    return chain.bytes\n\n\n"
+BRANCHES = """
+    if chain.bytes < 0: return None
+    if chain.bytes < -1:
+        raise ValueError
+    if chain.bytes > 9 and size_of(chain) == 1:
+        return 0
+"""
+"""No run takes these. The vote runs ``size_of`` apart from its caller, and only the caller rules out its branch."""
+
+
+def unreached_in(proof, name):
+    [function] = [each for each in proof.reach.having(Standing.PARTLY_PROVED) if each.name == name]
+    lines = function.file.read_text().splitlines()
+    return [lines[number - 1].strip() for number in proof.reach.unreached_lines(function)]
+
 
 def report_on(package, slots):
     """Return the empty string after a proof."""
@@ -70,11 +90,15 @@ def test_every_function_of_the_votes_and_the_marks_is_proved_and_any_other_is_na
     (package / "helpers.py").write_text("def union(one, other):\n    return one | other\n\ndef unused():\n    pass\n")
     replace_once(package / "marks.py", "import icontract\n", "import icontract\nfrom .helpers import union\n")
     replace_once(package / "marks.py", "marks | to_mark(", "union(marks, set()) | to_mark(")
+    replace_once(package / "vote.py", "def identity_of(", f"{SIZE_OF}def identity_of(")
+    replace_once(package / "vote.py", "    return chain.bref.type,", f"{BRANCHES}    return chain.bref.type,")
     proof = Proof(package)
     assert proof.run(2) is ExitStatus.AGREE
-    left = [*proof.not_proved()]
+    left = [*proof.reach.not_proved()]
     assert {"topology.py", "helpers.py (unused)"} <= {*left}
     assert not [name for name in left if name.startswith(("vote.py", "marks.py", "theorems.py"))]
+    assert unreached_in(proof, "identity_of") == ["if chain.bytes < 0: return None", "return 0"]
+    assert unreached_in(proof, "size_of") == ["return 1"]
 
 
 @pytest.mark.long
@@ -97,7 +121,7 @@ def test_a_missing_function_is_refused(tmp_path):
     package = copy_of_the_port(tmp_path)
     for name in ("structures", "marks", "ascent"):
         (package / f"{name}.py").write_text((package / f"{name}.py").read_text().replace("owner_of", "owner"))
-    assert report_on(package, 1) == "refused: the function owner_of is missing"
+    assert report_on(package, 1).startswith("refused: the function owner_of is missing")
 
 
 def test_a_flat_copy_gets_one_line(tmp_path):
@@ -114,3 +138,17 @@ def test_loading_ignores_bytecode_and_leaves_no_trace(tmp_path):
     with port.imported():
         assert port.function("marks.to_mark").__globals__["HARD"] == ()
     assert ({*package.rglob("*")}, sys.path, sys.modules) == before
+
+
+@pytest.mark.long
+def test_the_json_of_a_pass_names_the_lines_that_no_run_reaches(tmp_path):
+    package = copy_of_the_port(tmp_path)
+    old = "    cluster.flags |= ClusterFlag.LOCKED\n"
+    replace_once(package / "locking.py", old, f"{old}    if cluster.refs > 99:\n        cluster.refs = 0\n")
+    line = (package / "locking.py").read_text().splitlines().index("        cluster.refs = 0") + 1
+    result = CliRunner().invoke(main, ["prove", "--source", str(package), "--slots", "1", "--json"])
+    report = json.loads(result.stdout)
+    [lock] = [each for each in report["partly_proved"] if each["function"] == "lock"]
+    assert (result.exit_code, lock["file"], line in lock["lines"]) == (0, "locking.py", True)
+    assert "snapshots.py" in report["not_proved"]
+    assert 0 < report["statements"]["reached"] < report["statements"]["total"]

@@ -17,6 +17,7 @@ from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Status
 from hammer2_proofs.plain.copies import how_to_run_on
 from hammer2_proofs.plain.goal import Answer, Kind
+from hammer2_proofs.plain.reach import Reach, Standing
 from hammer2_proofs.plain.run import FEW_NODES, FEW_SLOTS, KEYS, QUERY_SECONDS, Case, Proof, cases_for
 from hammer2_proofs.plain.votes.arguments import ANCESTORS
 from hammer2_proofs.support.progress import progress_display
@@ -62,12 +63,13 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         ) from None
 
     restrictions = [Restriction(f"only up to {counted(most, 'slot')}", f"--slots {most}")] * (most < MAXCLUSTER)
-    not_proved = None if status else [*proof.not_proved()]
+    reach = proof.reach
     seconds = _cpu_seconds() - started
     if as_json:
         report = {"source": str(folder), "semantics": listed(REPAIRED), "slots": most, "status": status}
         report |= {"nodes": nodes, "keys": KEYS}
-        results = {"results": [*map(_as_json, proof.answers)], "not_proved": not_proved}
+        results: dict[str, Any] = {"results": [*map(_as_json, proof.answers)]}
+        results |= {name: None if status else value for name, value in _reach_as_json(reach).items()}
         click.echo(
             json.dumps(
                 report | results | {"restrictions": restrictions_json(restrictions), "cpu_seconds": round(seconds, 3)}
@@ -95,10 +97,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
     _show_functions(screen, theorems)
     for line in wrap(f"proved    {SUMMARY}", WIDTH, subsequent_indent=" " * 10):
         screen.line(line)
-    if not_proved:
-        for line in wrap(f"Only tested, and not proved: {', '.join(not_proved)}", WIDTH, subsequent_indent="    "):
-            screen.line(line)
-        screen.line(f"Test it with: {pasted('test', from_here(str(folder)))}, and with conform")
+    _show_reach(screen, reach, folder)
     if slots is None:
         screen.line(
             f"Only tested in random runs: indirect blocks, and {nodes + 1} to {most} nodes; --slots proves more"
@@ -135,6 +134,29 @@ def _show_functions(screen: Screen, theorems: list[Answer]) -> None:
         bound = f", below at most {ANCESTORS} other chains" if function == "owner_of" else ""
         screen.line(f"proved    {function} {kept}behaves exactly like the reference{bound}")
     screen.line("proved    no contract (icontract decorator) of these functions is weaker than the original's")
+
+
+def _show_reach(screen: Screen, reach: Reach, folder: Path) -> None:
+    gaps = {
+        "Partly proved, because z3 has found no run to these lines": [*reach.partly_proved()],
+        "Only tested, and not proved": [*reach.not_proved()],
+    }
+    paragraphs = [f"Within these bounds, {reach.summary()}"]
+    paragraphs += [f"{title}: {', '.join(names)}" for title, names in gaps.items() if names]
+    for paragraph in paragraphs:
+        for line in wrap(paragraph, WIDTH, subsequent_indent="    "):
+            screen.line(line)
+    if any(gaps.values()):
+        screen.line(f"Test it with: {pasted('test', from_here(str(folder)))}, and with conform")
+
+
+def _reach_as_json(reach: Reach) -> dict[str, Any]:
+    partly_proved = [
+        {"file": function.file.name, "function": function.name, "lines": reach.unreached_lines(function)}
+        for function in reach.having(Standing.PARTLY_PROVED)
+    ]
+    statements = dict(zip(("reached", "total"), reach.counts, strict=True))
+    return {"not_proved": [*reach.not_proved()], "partly_proved": partly_proved, "statements": statements}
 
 
 def _as_json(answer: Answer) -> dict[str, Any]:

@@ -15,6 +15,8 @@ TRUE: Final[Condition] = 1
 FALSE: Final[Condition] = -1
 SIMPLIFYING_SECONDS: Final = 20
 WISH_SECONDS: Final = 1
+FEW_CASES: Final = 8
+"""So few are usually left because none can hold, which the older solver shows sooner."""
 EXACT: Final[Z3Options] = (("relevancy", 0),)
 EXCLUDING: Final[Z3Options] = (*EXACT, ("arith.solver", 2), ("arith.ignore_int", True))
 """The older solver for arithmetic excludes cases sooner. It must not search for integers, which may never end."""
@@ -28,6 +30,10 @@ _terms: Final[dict[Condition, z3.BoolRef]] = {TRUE: z3.BoolVal(True)}
 
 class Undecided(Exception):
     """The proof has no answer."""
+
+
+class GaveUp(Undecided):
+    """z3 has not answered a query."""
 
 
 @contextmanager
@@ -155,19 +161,25 @@ def _solver_for(conditions: list[Condition], options: Z3Options, later: Iterable
 
     The ``later`` conditions get their variables too, but are not asserted.
     """
-    numbers = _missing([*conditions, *later], ())
-    clauses: list[Iterable[Condition]] = [[each] for each in conditions]
+    solver = z3.SimpleSolver()
+    solver.set(**dict(options))
+    _add_clauses(solver, conditions, _missing([*conditions, *later], ()))
+    return solver
+
+
+def _add_clauses(solver: z3.Solver, conditions: list[Condition], numbers: list[Condition]) -> None:
+    """Assert conditions, and define the variables of these nodes."""
+    clauses: list[Sequence[Condition]] = [[each] for each in conditions]
+    used = {*numbers, *map(abs, conditions)}
     for gate in filter(_inputs.__contains__, numbers):
         clauses += [(-gate, each) for each in _inputs[gate]]
         clauses.append([gate, *[-each for each in _inputs[gate]]])
-    names = {each: f"gate{each}" for each in numbers} | {-each: f"(not gate{each})" for each in numbers}
+        used.update(map(abs, _inputs[gate]))
+    names = {each: f"gate{each}" for each in used} | {-each: f"(not gate{each})" for each in used}
     lines = [f"(declare-const {names[each]} Bool)" for each in numbers]
     lines += [f"(assert (or {' '.join(map(names.__getitem__, clause))}))" for clause in clauses]
-    solver = z3.SimpleSolver()
-    solver.set(**dict(options))
     solver.from_string("\n".join(lines))
     solver.add(*[z3.Bool(names[each]) == _nodes[each] for each in numbers if each not in _inputs])
-    return solver
 
 
 def solve(conditions: Iterable[Condition], seconds: float, options: Z3Options = EXACT) -> Model | None:
@@ -175,36 +187,61 @@ def solve(conditions: Iterable[Condition], seconds: float, options: Z3Options = 
     conditions = [*conditions]
     found = None if FALSE in conditions else search(_solver_for(conditions, options), seconds)
     if isinstance(found, str):
-        raise Undecided(found)
+        raise GaveUp(found)
     return None if found is None else Model(found)
 
 
-def first_possible(known: list[Condition], cases: list[Condition], seconds: float) -> int | None:
-    """Return the position of the first case that can hold, or None. Each query builds on the earlier ones."""
-    solver, facts = _solver_for(known, EXCLUDING, cases), {*known}
-    for position, case in enumerate(cases):
-        if -case in facts:  # most parts of a state are the same before and after a step
-            continue
-        if search(solver, seconds, _literal(case)) is not None:  # perhaps only for fractions
-            if solve([*sorted(facts), case], seconds):
+class Inquiry:
+    """Questions about the runs that meet some conditions. Each builds on what z3 has learnt from the earlier ones."""
+
+    def __init__(self, known: list[Condition]) -> None:
+        self._facts: set[Condition] = set()
+        self._unasserted: list[Condition] = []
+        self._defined: set[Condition] = set()
+        self._solver = _solver_for([], EXCLUDING)
+        self.assume(known)
+
+    def assume(self, conditions: list[Condition]) -> None:
+        """From now on, ask only about the runs that meet these conditions too."""
+        self._facts.update(conditions)
+        self._unasserted += conditions
+
+    def _define(self, cases: list[Condition]) -> None:
+        numbers = _missing([*self._unasserted, *cases], self._defined)
+        _add_clauses(self._solver, self._unasserted, numbers)
+        self._defined.update(numbers)
+        self._unasserted = []
+
+    def _excludes(self, case: Condition, seconds: float) -> bool:
+        """If not, the case may still hold only for fractions."""
+        if abs(case) not in self._defined:
+            self._define([case])
+        return search(self._solver, seconds, _literal(case)) is None
+
+    def first_possible(self, cases: list[Condition], seconds: float) -> int | None:
+        """Return the position of the first case that can hold, or None. Raises Undecided."""
+        self._define(cases)
+        for position, case in enumerate(cases):
+            if -case in self._facts:  # most parts of a state are the same before and after a step
+                continue
+            if not self._excludes(case, seconds) and solve([*sorted(self._facts), case], seconds):
                 return position
-        solver.add(_literal(-case))
-        facts.add(-case)
-    return None
+            self._solver.add(_literal(-case))
+            self._facts.add(-case)
+        return None
 
-
-def models_for(known: list[Condition], cases: list[Condition], seconds: float) -> Iterator[Model]:
-    """Yield models of the known conditions, until each case that can hold has held in one. Raises Undecided."""
-    solver = _solver_for(known, EXACT, cases)
-    while cases:
-        solver.add(z3.Or(*map(_literal, cases)))  # it implies the earlier ones
-        found = search(solver, seconds)
-        if found is None:
+    def models_for(self, cases: list[Condition], seconds: float) -> Iterator[Model]:
+        """Yield models, until each case that can hold has held in one, or z3 gives up."""
+        if not cases or (len(cases) <= FEW_CASES and self._excludes(either(*cases), seconds)):
             return
-        if isinstance(found, str):
-            raise Undecided(found)
-        yield (model := Model(found))
-        cases = [case for case in cases if not model.holds(case)]
+        exact = _solver_for(sorted(self._facts), EXACT, cases)
+        while cases:
+            exact.add(z3.Or(*map(_literal, cases)))  # it implies the earlier ones
+            found = search(exact, seconds)
+            if not callable(found):
+                return
+            yield (model := Model(found))
+            cases = [case for case in cases if not model.holds(case)]
 
 
 def _literal(condition: Condition) -> z3.BoolRef:

@@ -158,10 +158,16 @@ class Expressions(Objects):
             case ast.Slice(lower, upper, step):
                 bounds = [self.small(self.value(bound)) if bound else None for bound in (lower, upper, step)]
                 return self.each(self._slice, *bounds)
+            case ast.JoinedStr():
+                return self.text(node)
             case ast.GeneratorExp():
                 self.refuse("a generator that is not consumed at once; use a list")
             case ast.Lambda():
                 self.refuse("a lambda that is not the key of min, max or a sort")
+        return self.refuse(f"the expression {ast.unparse(node)[:60]}")
+
+    def text(self, node: ast.JoinedStr) -> Value:
+        """Return the value of an f-string. Only ``Messages`` has one."""
         return self.refuse(f"the expression {ast.unparse(node)[:60]}")
 
     def attribute(self, owner: Value, name: str) -> Value:

@@ -22,14 +22,16 @@ LIBRARY: Final = {
     "__future__": "annotations",
     "collections.abc": "Callable Collection Container Hashable Iterable Iterator Mapping Sequence Set",
     "dataclasses": "dataclass field replace",
-    "enum": "Enum IntEnum",
+    "enum": "Enum IntEnum auto",
     "functools": "partial",
     "icontract": "ensure require snapshot",
+    "logging": "Logger getLogger",
     "typing": "Any Final Literal NamedTuple Optional Protocol TypeAlias",
 }
 """The names that a package may import."""
 ENUMS: Final = ("enum.Enum", "enum.IntEnum")
 BASES: Final = (*ENUMS, "typing.NamedTuple", "typing.Protocol", "builtins.Exception")
+LOGGER: Final = "a logger"
 READING: Final = ("get", "keys", "values", "items")
 
 
@@ -195,8 +197,16 @@ class _Check:
     def _member(self, node: ast.AST, owner: Meaning, name: str, cause: str) -> Meaning:
         return owner[name] if isinstance(owner, Mapping) and name in owner else self.refuse(node, cause)
 
-    def _definition(self, target: ast.expr, node: ast.expr, names: Mapping[str, Meaning], owner: str) -> Meaning:
+    def _definition(self, target: ast.expr, node: ast.expr, names: ChainMap[str, Meaning], owner: str) -> Meaning:
         match node:
+            case ast.Call(function, [] | [_] as name, []) if self._value(function, names) == "logging.getLogger":
+                if owner:
+                    self.refuse(node, "a logger in a class; assign it at the top of the module")
+                for each in name:
+                    self._value(each, names)
+                return LOGGER
+            case ast.Call(function, [], []) if owner in ENUMS and self._value(function, names) == "enum.auto":
+                return Size(_size(names.maps[0]).number + 1)
             case ast.List(items) | ast.Set(items) if not owner:
                 self._tables.add(ast.unparse(target))
                 return self._value(ast.copy_location(ast.Tuple(items), node), names)
@@ -240,6 +250,8 @@ class _Check:
 
     def _value(self, node: ast.expr, names: Mapping[str, Meaning]) -> Meaning:
         meaning = self._unlimited(node, names)
+        if meaning == LOGGER:
+            self.refuse(node, "a use of a logger at the import; use it only in a function")
         if isinstance(meaning, Size) and (meaning.number >> limits.BITS or meaning.items > limits.LENGTH):
             self.refuse(node, f"a constant that may have more than {limits.BITS} bits or {limits.LENGTH:,} items")
         return meaning

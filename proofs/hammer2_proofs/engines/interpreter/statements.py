@@ -25,6 +25,7 @@ from hammer2_proofs.engines.interpreter.values import (
     merged,
     options,
 )
+from hammer2_proofs.engines.interpreter.visits import Statement, Visits
 
 COMMUTING: Final = (ast.Add, ast.Sub, ast.BitOr, ast.BitAnd, ast.BitXor)
 BY_ORDER: Final = Unusable(SET_ORDER)
@@ -35,8 +36,7 @@ class Statements(Expressions):
 
     def __init__(self) -> None:
         super().__init__()
-        self.visited: list[tuple[str, int, Condition]] = []
-        """The file, the line and the path of each statement that has been run."""
+        self.visited: Visits = []
 
     def block(self, statements: list[ast.stmt]) -> None:
         """Execute statements."""
@@ -47,7 +47,7 @@ class Statements(Expressions):
                 return
             self.spend(1)
             frame.line, frame.began = statement.lineno, frame.live
-            self.visited.append((frame.file, frame.line, self.path))
+            self.visited.append((Statement(frame.file, frame.line, statement.col_offset), self.path))
             try:
                 self._statement(statement)
             except Stop:

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import product
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.engines.interpreter.circuit import Condition, Model, Undecided, both, plainest, solve
 from hammer2_proofs.engines.interpreter.runs import Ending
@@ -32,6 +32,14 @@ SEQUELS = (
     (Step("scan_on", (KEY_MAX,)), Step("write"), Step("delete"), *UNLOCK, Step("flush"), *READ_ALL),
 )
 """A step may break only the invariant. One of these may then break the theorem."""
+RESTORE_THE_STEP: Final = (
+    "Change the copy so that this step keeps that rule from this state too. "
+    "If no program can reach the state, add the reason to hammer2_proofs/plain/sequences/invariant.py."
+)
+RESTORE_THE_STATE: Final = (
+    "The proof does not follow this state. Restore it before the operation returns. "
+    "A new field of Pfs, Cluster or Chain may keep a number, if nothing but a log call reads it."
+)
 
 
 class Chance(NamedTuple):
@@ -73,7 +81,7 @@ class Counterexample:
         except Broken as broken:
             return str(broken)
         verdict = "No program from the start was found to fail. The invariant may only be too weak for this copy."
-        raise Undecided("\n".join([verdict, *lines]))
+        raise Undecided("\n".join([verdict, *lines, RESTORE_THE_STEP if self.ending.file else RESTORE_THE_STATE]))
 
     def _executed(self, model: Model, conditions: list[Condition]) -> list[str]:
         """Take the step in Python, and describe it. Raises Broken if it fails from the start too."""

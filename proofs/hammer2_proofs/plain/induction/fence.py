@@ -3,7 +3,8 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from hammer2_proofs.engines.interpreter.values import Value
+from hammer2_proofs.engines.interpreter.values import Method, Value
+from hammer2_proofs.plain.blame import lacking_call, unfit_call
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.induction.quorums import Counting
 from hammer2_proofs.plain.sequences.nodes import CALLS, Nodes
@@ -16,17 +17,27 @@ class Fenced(Counting):
     """
 
     def __init__(self, stubs: Mapping[Any, Callable[..., Value]], slots: int, port: Port) -> None:
-        super().__init__(stubs, slots)
+        super().__init__({**stubs, Nodes.kprintf: lambda *_: None}, port.counters(), slots)
         self._port = port
 
     def field(self, name: str, owner: Value) -> Value:
         """Return an attribute of a leaf."""
         if type(owner) is Nodes and name not in CALLS and self._port.has(self.frame.file):
-            self.refuse(f"{name} is no call of the theorem's chain layer")
+            self.refuse(lacking_call(name))
         return super().field(name, owner)
+
+    def call(self, function: Value, /, *arguments: Value, **keywords: Value) -> Value:
+        """Call a leaf."""
+        if type(function) is Method and type(function.owner) is Nodes and self._port.has(self.frame.file):
+            call: Any = function.function
+            try:
+                self.signature(call).bind(function.owner, *arguments, **keywords)
+            except TypeError as error:
+                self.refuse(unfit_call(call.__name__, error))
+        return super().call(function, *arguments, **keywords)
 
     def set_field(self, name: str, value: Value, owner: Value) -> None:
         """Assign to a field of a leaf."""
         if type(owner) is Nodes and self._port.has(self.frame.file):
-            self.refuse(f"an assignment to {name} of the chain layer")
+            self.refuse(f"an assignment to {name} of the chain layer; keep the value in the PFS")
         super().set_field(name, value, owner)

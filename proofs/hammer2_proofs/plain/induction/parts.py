@@ -22,8 +22,10 @@ from hammer2_proofs.plain.induction.fence import Fenced
 from hammer2_proofs.plain.sequences import progress
 from hammer2_proofs.plain.sequences.progress import Outline
 
-BY_ITSELF: Final = "heal makes a change, but not by store, resync, mount or read_roots of failures.py"
-IN_PLACE: Final = "a part of heal changes an argument, or gives the PFS another set in place of changing its own"
+BY_ITSELF: Final = "heal makes a change by itself; leave that to store, resync, mount or read_roots of failures.py"
+IN_PLACE: Final = (
+    "a part of heal changes an argument, or gives the PFS another set; change only the PFS's own sets, in place"
+)
 
 
 class Part(NamedTuple):

@@ -10,6 +10,7 @@ A *condition* is a number, and ``-condition`` is its negation. ``solve`` returns
 run.py calls ``prove`` for each step, family and number of nodes.
 """
 
+from collections.abc import Set as AbstractSet
 from functools import partial
 from typing import Any, Final
 
@@ -17,15 +18,15 @@ from hammer2_plain import marks, vote
 from hammer2_proofs.engines.interpreter.circuit import (
     TRUE,
     Condition,
+    Inquiry,
     Undecided,
     either,
-    first_possible,
-    models_for,
     solve,
 )
 from hammer2_proofs.engines.interpreter.runs import Ending, Refusal
 from hammer2_proofs.engines.interpreter.shape import misfits
 from hammer2_proofs.engines.interpreter.values import Items, Value, adopted, boolean
+from hammer2_proofs.engines.interpreter.visits import Statement, Visits, reached
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.induction.counterexample import Chance, Counterexample
 from hammer2_proofs.plain.induction.fence import Fenced
@@ -39,19 +40,17 @@ from hammer2_proofs.plain.sequences.steps import PARAMETERS, STEPS, is_possible
 from hammer2_proofs.plain.sequences.theorem import Client
 
 START: Final = "start"
-NO_CHANGE: Final = "a change during a check of the theorem"
-COVERAGE_SLOTS: Final = 2
-"""Two nodes reach every function that more would, and cost little."""
+NO_CHANGE: Final = "a change during a check of the theorem; let this function only read"
 
 
 class Induction:
     """The proof for so many places and nodes of one family: masters and slaves, or soft masters and soft slaves."""
 
-    def __init__(self, slots: int, places: int, family: str, port: Port, reached: set[tuple[str, int]]) -> None:
+    def __init__(self, slots: int, places: int, family: str, port: Port) -> None:
         self._slots, self._port = slots, port
         self._seconds = 0.0
-        self.reached = reached
-        """The file and the first line of each function of the port that a proved run has entered so far."""
+        self._proved_runs: list[tuple[Visits, Inquiry]] = []
+        """Those of the last step: its visits, and the runs."""
         self._new_template = partial(Template, Family[family.upper()], slots, places)
         self._before = self._new_template().any_state()
         self._begin()
@@ -69,7 +68,7 @@ class Induction:
 
     def prove(self, name: str, seconds: float) -> str | None:
         """Prove the start or a step. Return None, or a program that breaks the theorem. Raises Undecided."""
-        self._seconds = seconds
+        self._seconds, self._proved_runs = seconds, []
         if name == START:
             self._prove_start()
             return None
@@ -80,6 +79,13 @@ class Induction:
                 return program
         return None
 
+    def reached(self, wanted: AbstractSet[Statement], seconds: float) -> set[Statement]:
+        """Return those of some statements that a run of the last proved step reaches."""
+        found: set[Statement] = set()
+        for visits, runs in self._proved_runs:
+            found |= reached(wanted - found, visits, runs, seconds)
+        return found
+
     def _prove_start(self) -> None:
         self._begin()
         if solve([a_lemma_fails(self._slots)], self._seconds):
@@ -88,8 +94,10 @@ class Induction:
             raise AssertionError("the proof would be vacuous, because there is no start")
         client = adopted(self._new_template().any_start(), {})
         endings = self._check(client) + misfits(self._before, client, "client")
-        if found := self._first(self._template.starts(), endings):
-            raise Undecided(f"the start lacks the invariant: {found.cause}")
+        if found := self._first(Inquiry(self._template.starts()), endings):
+            raise Undecided(
+                f"the start lacks the invariant: {found.cause}; keep the defaults of the plain port's structures"
+            )
 
     def _prove_step(self, name: str, arguments: list[Value]) -> str | None:
         step, template, after = STEPS[name], self._template, self._after
@@ -98,13 +106,13 @@ class Induction:
         known: list[Condition] = []
         for ending in self._flaws:
             if isinstance(ending, Refusal):  # it must not exclude a state, as an assertion does
-                self._first(known, [ending])
+                self._first(Inquiry(known), [ending])
             known.append(-ending.when)
         with self._interpreter.watching(NO_CHANGE):
             endings, [(_, is_allowed)] = self._call(is_possible, self._before, name, *arguments)
         known.append(either(self._interpreter.truth(is_allowed), *[ending.when for ending in endings]))
         if self._slots == 1 and not solve(known, self._seconds):  # on more nodes, the same steps are possible
-            raise AssertionError("the proof would be vacuous, because no state allows this step")
+            raise Undecided("no state with the invariant allows this step; restore the methods of structures.py")
 
         # Do as ``Run._step`` does, and check the invariant again. The lemmas are about the sets that these runs count.
         self._interpreter.visited.clear()
@@ -114,35 +122,26 @@ class Induction:
         else:
             with self._interpreter.proving_the_lemma(name, after):
                 endings += self._call(step, after, *arguments)[0]
-        unreached = self._port.entries.keys() - self.reached
-        visits = [visit for visit in self._interpreter.visited if visit[:2] in unreached]
+        visits, self._interpreter.visited = self._interpreter.visited, []
         if name != "heal":
             endings += self._call(Client.end_step, after)[0]
             endings += self._check(after) + misfits(self._before, after, "client")
         self._interpreter.of_the_theorem |= self._counted
         known += self._interpreter.lemmas([is_master for is_master, _ in self._before.masters.entries])
-        found = self._first(known, endings)
+        runs = Inquiry(known)
+        found = self._first(runs, endings)
         if found is None:
-            if visits and self._slots <= COVERAGE_SLOTS:
-                self._note_the_reached_lines(known, visits)
+            runs.assume(template.real())
+            self._proved_runs.append((visits, runs))
             return None
         # Ask for a run that gets as far as this ending.
         known += [*(-ending.when for ending in endings[: endings.index(found)]), found.when]
         counterexample = Counterexample(name, template, self._before, arguments, self._chances, found)
         return counterexample.report(known, self._seconds)
 
-    def _note_the_reached_lines(self, known: list[Condition], visits: list[tuple[str, int, Condition]]) -> None:
-        """The interpreter also visits branches that no run can take, and a proof says nothing about those."""
-        paths: dict[tuple[str, int], list[Condition]] = {}
-        for file, line, path in visits:
-            paths.setdefault((file, line), []).append(path)
-        lines = {line: either(*each) for line, each in paths.items()}
-        for model in models_for(known, [*{*lines.values()}], self._seconds):
-            self.reached |= {line for line, is_reached in lines.items() if model.holds(is_reached)}
-
-    def _first(self, known: list[Condition], endings: list[Ending]) -> Ending | None:
+    def _first(self, runs: Inquiry, endings: list[Ending]) -> Ending | None:
         """Return the first ending that a run can have. Raises Unfit if that is a refusal."""
-        position = first_possible(known, [ending.when for ending in endings], self._seconds)
+        position = runs.first_possible([ending.when for ending in endings], self._seconds)
         if position is not None and isinstance(endings[position], Refusal):
             refusal = endings[position]
             raise self._port.outside_the_dialect(refusal.file, refusal.line, refusal.cause)

@@ -8,7 +8,7 @@ from itertools import combinations, product
 from typing import Any
 
 from hammer2_proofs.engines.interpreter.circuit import Condition, both, either, implies
-from hammer2_proofs.engines.interpreter.interpreter import Interpreter
+from hammer2_proofs.engines.interpreter.messages import Counters, Messages
 from hammer2_proofs.engines.interpreter.unknowns import Unknowns
 from hammer2_proofs.engines.interpreter.values import Value, at_least, kind_of
 from hammer2_proofs.plain.sequences import theorem
@@ -35,11 +35,11 @@ def large_parts_meet(one: Slots, other: Slots, masters: Slots) -> Condition:
     return implies(are_apart, both(*fit))
 
 
-class Counting(Interpreter):
+class Counting(Messages):
     """An interpreter that notes the sets of slots whose size it takes."""
 
-    def __init__(self, stubs: Mapping[Any, Callable[..., Value]], slots: int) -> None:
-        super().__init__(stubs)
+    def __init__(self, stubs: Mapping[Any, Callable[..., Value]], counters: Counters, slots: int) -> None:
+        super().__init__(stubs, counters)
         self._slots = slots
         self.of_the_theorem: dict[Slots, None] = {}
         self._of_the_port: dict[Slots, None] = {}

@@ -80,7 +80,7 @@ class Chains(Faults):
         """Count a free."""
         self.allocated -= 1
 
-    def kprintf(self, message: str, chain: object = None, parent: object = None, against: object = None) -> None:
+    def kprintf(self, message: str, *values: object, **named: object) -> None:
         """Log nothing."""
 
     def chain_ref(self, chain: Chain) -> None:

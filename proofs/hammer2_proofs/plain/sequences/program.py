@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations, product
 from typing import Any, Final, NamedTuple
 
+from hammer2_proofs.plain.blame import origin_of, refuse_a_lacking_call
 from hammer2_proofs.plain.sequences import directory
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.media import EPOCH, JUNK, KINDS, PLACES, ROOT, Disk, Kind, Place
@@ -12,7 +13,7 @@ from hammer2_proofs.plain.sequences.mistakes import require_faults, require_star
 from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_proofs.plain.sequences.steps import STEPS, is_possible
 from hammer2_proofs.plain.sequences.theorem import Client
-from hammer2_proofs.support.broken_rule import first_frames, identity_of, rule_broken_by
+from hammer2_proofs.support.broken_rule import identity_of, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.shrinking import shrink, without_blocks
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, PfsType
@@ -255,21 +256,22 @@ class Program(NamedTuple):
 
 
 def broken_by(program: Program, error: Exception) -> Broken:
-    """Return the report on a program that has raised this error. It has been shortened while it fails alike."""
+    """Return the report on a program with this error. It is shortened while it fails alike. Raises Unfit."""
+    refuse_a_lacking_call(error)
 
     def fails(candidate: Program) -> bool:
         _, other = candidate.execute()
         return other is not None and identity_of(other) == identity_of(error)
 
     if isinstance(error, TimeoutError):  # each try would take as long again
-        return Broken(["every step must end", str(program), first_frames(error)], program)
+        return Broken(["every step must end", str(program), origin_of(error)], program)
     if not fails(program):
         cause = "The port has state outside its arguments: this program has failed once, and now it does not."
-        return Broken([rule_broken_by(error), cause, str(program), first_frames(error)], program)
+        return Broken([rule_broken_by(error), cause, str(program), origin_of(error)], program)
     program = shrink(program, Program.simpler, fails)
     run, last = program.execute()
     lines = [rule_broken_by(last or error), str(program), ENDING]
-    return Broken([*lines, *drawn(run.client), first_frames(last or error)], program)
+    return Broken([*lines, *drawn(run.client), origin_of(last or error)], program)
 
 
 def drawn(client: Client) -> Iterator[str]:

@@ -5,7 +5,6 @@ nothing is left locked or allocated, and the results and each unmarked node are 
 In that order, a call comes after those that had ended when it began.
 """
 
-import traceback
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
@@ -16,6 +15,7 @@ from typing import NamedTuple
 
 from hammer2_plain.marks import SOFT
 from hammer2_plain.structures import nodes_with
+from hammer2_proofs.plain.blame import origin_of
 from hammer2_proofs.plain.threads.schedules import Choices, Schedule, all_schedules
 from hammer2_proofs.plain.threads.serial_model import MOST_CHANGES, Element, Refused, Serial
 from hammer2_proofs.plain.threads.tree import NO_ROOM, Block, Node, Tree, block, entries_of
@@ -118,10 +118,11 @@ class Failure(Exception):
     def __init__(self, reason: str, schedule: Schedule) -> None:
         lines = [reason, "", *(f"  {event}" for event in schedule.log)]
         if schedule.exception is not None:
-            lines += ["", *"".join(traceback.format_exception(schedule.exception, limit=-4)).splitlines()]
+            lines += ["", origin_of(schedule.exception)]
         super().__init__("\n".join(lines))
         self.reason = reason
         self.choices = schedule.choices
+        self.exception = schedule.exception
 
 
 def perform(

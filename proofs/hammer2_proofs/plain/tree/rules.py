@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from hammer2_plain import failures
 from hammer2_plain.structures import ERROR_WRITES_LOST
+from hammer2_proofs.plain.blame import origin_of, refuse_a_lacking_call
 from hammer2_proofs.plain.threads.interleave import REFUSED, Call, leak, perform
 from hammer2_proofs.plain.threads.schedules import Stopped
 from hammer2_proofs.plain.threads.serial_model import Element, Refused
@@ -15,7 +16,7 @@ from hammer2_proofs.plain.threads.tree import JUNK, KEYBITS, NO_ROOM, Block, Nod
 from hammer2_proofs.plain.tree.calls import Model
 from hammer2_proofs.plain.tree.disks import StoredTree, chains_from
 from hammer2_proofs.plain.tree.faults import FILLED_UP, UNREADABLE, Fault, Faults
-from hammer2_proofs.support.broken_rule import first_frames, rule_broken_by
+from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.support.cpu_timer import restart_cpu_limit
 from hammer2_spec.vocabulary import BrefType, ChainFlag, PfsType
 
@@ -119,7 +120,8 @@ class Client:
             raise
         except (Exception, SystemExit, Stopped) as error:
             if self.faults.failure is None:
-                raise Broken(rule_broken_by(error), first_frames(error)) from error
+                refuse_a_lacking_call(error)
+                raise Broken(rule_broken_by(error), origin_of(error)) from error
         if self.faults.failure is not None:
             raise Broken(PRECONDITIONS, self.faults.failure)
         if left := leak(self.tree):

@@ -34,6 +34,7 @@ class Arguments(Unknowns):
     def __init__(self, port: Port, slots: int, names: tuple[str, ...]) -> None:
         super().__init__()
         self._port, self._slots = port, range(slots)
+        self._counters = port.counters()
         self.ranges: list[Condition] = []
         """The bounds of C's types."""
         self._wishes: tuple[list[Condition], ...] = [], [], []
@@ -192,7 +193,9 @@ class Arguments(Unknowns):
             if each not in names or isinstance(getattr(structure, each, None), property):
                 raise self._port.unfit_structure(name, f"{name} must be a dataclass with the plain field {each}")
         made = object.__new__(structure)
-        made.__dict__.update({each: Unusable(f"a vote may not read {name}.{each}") for each in names} | known)
+        unread = {each: Unusable(f"a vote may not read {name}.{each}; read it in a caller") for each in names}
+        counters = {each: default for (owner, each), default in self._counters.items() if owner is structure}
+        made.__dict__.update(unread | counters | known)
         return made
 
     def _chain(self, ancestors: int) -> Any:

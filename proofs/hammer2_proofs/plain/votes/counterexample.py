@@ -129,7 +129,10 @@ class Replay:
             return False
 
     def _not_confirmed(self, theorem: Function) -> NoReturn:
-        raise Undecided(f"z3's counterexample to {theorem.__name__} does not fail when Python executes it")
+        raise Undecided(
+            f"z3's counterexample to {theorem.__name__} does not fail when Python executes it; if the copy loops "
+            "over a set, sort it first, and otherwise report this as a defect of the proof"
+        )
 
     def _raised(self, label: str, error: Exception) -> str:
         place = " at {}:{}".format(*found) if (found := self.port.place_of(error)) else ""

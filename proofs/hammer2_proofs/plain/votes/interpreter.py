@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both
 from hammer2_proofs.engines.interpreter.comparisons import Relation
-from hammer2_proofs.engines.interpreter.interpreter import Interpreter
+from hammer2_proofs.engines.interpreter.messages import Messages
 from hammer2_proofs.engines.interpreter.runs import Ending
 from hammer2_proofs.engines.interpreter.values import (
     CONSTANT,
@@ -27,6 +27,7 @@ from hammer2_proofs.engines.interpreter.values import (
     merged,
     options,
 )
+from hammer2_proofs.engines.interpreter.visits import Visits
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.votes.sizes import Sizes
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, PfsType
@@ -42,13 +43,14 @@ class _Call(NamedTuple):
     results: Items
     endings: list[Ending]
     read: set[int]
+    visits: Visits
 
 
-class VoteInterpreter(Interpreter):
+class VoteInterpreter(Messages):
     """A pure call runs apart from its caller's path. So a lemma about it applies to each later call, literally."""
 
     def __init__(self, port: Port, stubs: Mapping[Any, Callable[..., Value]], *, hides_parents: bool) -> None:
-        super().__init__(stubs)
+        super().__init__(stubs, port.counters())
         self._port, self._hides_parents = port, hides_parents
         self.sizes = Sizes({})
         self._impure: set[FunctionType] = set()
@@ -73,7 +75,7 @@ class VoteInterpreter(Interpreter):
     def field(self, name: str, owner: Value) -> Value:
         """Only ``owner_of`` may read a parent, so the other theorems hold at any depth."""
         if name == "parent" and self._hides_parents:
-            self.refuse("only owner_of may read a parent")
+            self.refuse("only owner_of may read a parent; call that instead")
         return super().field(name, owner)
 
     def owner(self, chain: Value, *others: Value) -> Value:
@@ -82,17 +84,17 @@ class VoteInterpreter(Interpreter):
         def of_leaf(leaf: Value) -> Value:
             is_indirect = self.compare(operator.eq, self.attribute(self.field("bref", leaf), "type"), BrefType.INDIRECT)
             if not self.is_argument(leaf):
-                self.refuse("the owner of a chain that is no argument")
+                self.refuse("the owner of a chain that is no argument; pass owner_of only a chain of the arguments")
             above = guarded(is_indirect, [option for option in options(leaf.parent) if option[1] is not None])
             return merged([*above, (-any_of(above), leaf)])
 
-        return self.refuse("a second parameter of owner_of") if others else self.each(of_leaf, chain)
+        return self.refuse("a second parameter of owner_of; remove it") if others else self.each(of_leaf, chain)
 
     def _compare(self, relation: Relation, one: Value, other: Value) -> Condition:
         """Only this could show a pure function which objects its arguments share."""
         if has_identity(one) and has_identity(other) and (relation is operator.is_ or is_object(one)):
             if self._port.has(self.frame.file):
-                self.refuse("a vote may not ask whether two objects are the same")
+                self.refuse("a vote may not ask whether two objects are the same; compare their slots")
         return super()._compare(relation, one, other)
 
     def changing(self, value: Value, part: str = "") -> Condition:
@@ -123,6 +125,7 @@ class VoteInterpreter(Interpreter):
             return super().run(function, names)
         path = self.path
         self.spend(len(call.endings))
+        self.visited.append((call.visits, path))
         self.failures += [replace(each, when=when) for each in call.endings if (when := both(path, each.when)) != FALSE]
         for watch in self._watches:
             watch.read |= call.read | {*map(id, names.values())}
@@ -137,14 +140,14 @@ class VoteInterpreter(Interpreter):
         def forbid(_value: Value, _part: str) -> bool:
             raise _Impure
 
-        frame, failures = self.frame, self.failures
-        self.frame, self.failures = replace(frame, entered=TRUE, live=TRUE), []
+        frame, failures, visited = self.frame, self.failures, self.visited
+        self.frame, self.failures, self.visited = replace(frame, entered=TRUE, live=TRUE), [], []
         try:
             with self.watching("", forbid) as watch:
                 results = self.under(TRUE, super().run, function, names)
-            return _Call(names, results, [*dict.fromkeys(self.failures)], watch.read)
+            return _Call(names, results, [*dict.fromkeys(self.failures)], watch.read, self.visited)
         finally:
-            self.frame, self.failures = frame, failures
+            self.frame, self.failures, self.visited = frame, failures, visited
 
     def _is_new_set(self, value: Value) -> bool:
         return kind_of(value) is set and not self.is_argument(value)

@@ -7,8 +7,9 @@
 from contextlib import suppress
 from typing import Any, Final
 
-from hammer2_proofs.engines.interpreter.circuit import TRUE, Undecided, either, solve
+from hammer2_proofs.engines.interpreter.circuit import TRUE, Condition, Undecided, either, solve
 from hammer2_proofs.engines.interpreter.values import Value, kind_of
+from hammer2_proofs.engines.interpreter.visits import Visits
 from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN
 from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.folder import Port
@@ -33,14 +34,18 @@ def are_nodes(cluster: Any, slots: set[int], most: int) -> bool:
     return all(0 <= slot < (most if cluster.pmp is None else len(cluster.pmp.types)) for slot in slots)
 
 
-def use_the_majority(interpreter: VoteInterpreter, port: Port, most: int) -> None:
-    """Give an interpreter a stub for ``is_quorum``, if the lemma holds. No procedure on a cluster changes its PFS."""
+def use_the_majority(interpreter: VoteInterpreter, port: Port, most: int) -> tuple[Visits, list[Condition]]:
+    """Give an interpreter a stub for ``is_quorum``, if the lemma holds. Return its visits, and what it assumes.
+
+    No procedure on a cluster changes its PFS.
+    """
 
     def stub(_: VoteInterpreter, cluster: Value, slots: Value) -> Value:
         if type(cluster) is not type(given[0]) or not interpreter.is_argument(cluster) or kind_of(slots) is not set:
             return interpreter.run(function, interpreter.bind(function, (cluster, slots), {}))
         interpreter.refuse_if(
-            -interpreter.truth(interpreter.call(are_nodes, cluster, slots, most)), "a slot of no node"
+            -interpreter.truth(interpreter.call(are_nodes, cluster, slots, most)),
+            "a slot of no node; pass is_quorum only slots of the PFS",
         )
         return interpreter.call(is_majority, cluster, slots)
 
@@ -52,15 +57,15 @@ def use_the_majority(interpreter: VoteInterpreter, port: Port, most: int) -> Non
         )
         given = [*arguments.by_name.values()]
         if hasattr(function, "__wrapped__") or len(lemma.signature(function).parameters) != len(given):
-            return
+            return [], []
         is_covered = lemma.truth(lemma.call(are_nodes, *given, most))
         with lemma.watching("a change"):
             holds = lemma.provided(
                 TRUE, lambda: lemma.is_identical(*[lemma.call(each, *given) for each in (function, is_majority)])
             )
         is_wrong = either(-holds, *[each.when for each in lemma.failures])
-        if not solve(
-            [*arguments.ranges, *lemma.sizes.definitions, is_covered, is_wrong], QUERY_SECONDS, MOSTLY_BOOLEAN
-        ):
+        known = [*arguments.ranges, *lemma.sizes.definitions, is_covered]
+        if not solve([*known, is_wrong], QUERY_SECONDS, MOSTLY_BOOLEAN):
             interpreter.stubs = {**interpreter.stubs, function: stub}
-            interpreter.visited += lemma.visited
+            return lemma.visited, known
+    return [], []

@@ -3,6 +3,7 @@
 import inspect
 import operator
 from collections.abc import Callable, Iterator
+from collections.abc import Set as AbstractSet
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
@@ -14,6 +15,7 @@ from hammer2_proofs.engines.interpreter.circuit import (
     FALSE,
     TRUE,
     Condition,
+    Inquiry,
     Model,
     both,
     either,
@@ -23,6 +25,7 @@ from hammer2_proofs.engines.interpreter.circuit import (
 )
 from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Ending, Failure, Refusal
 from hammer2_proofs.engines.interpreter.values import Value, concrete, is_object, options
+from hammer2_proofs.engines.interpreter.visits import Statement, Visits, reached
 from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN
 from hammer2_proofs.plain.folder import Port, postconditions_of, preconditions_of
 from hammer2_proofs.plain.goal import Goal, Kind
@@ -73,6 +76,9 @@ class Prover:
         self._arguments = self._new_arguments()
         self._calls: dict[object, Outcome] = {}
         self._with_postconditions: set[Subject] = set()
+        self._visits: Visits = []
+        """Those of the calls. A contract is also run on results that no call returns."""
+        self._of_the_lemma: tuple[Visits, list[Condition]] = [], []
 
         # The step `proofs` shows that the reference counts the votes as its specification does.
         specified = hammer2_spec.original.decision.resolve.quorum
@@ -83,7 +89,7 @@ class Prover:
         self._interpreter = VoteInterpreter(port, stubs, hides_parents=hides_parents)
         if "cluster" in names:
             self._interpreter.abstract_sizes(self._arguments.pfs.types)
-            use_the_majority(self._interpreter, port, slots)
+            self._of_the_lemma = use_the_majority(self._interpreter, port, slots)
 
         self._valid = valid
         self._is_valid = self._holds(valid, self._arguments.by_name).accepts
@@ -162,7 +168,9 @@ class Prover:
         if not fits:
             raise self._port.unfit(function, f"{function.__name__} must take ({', '.join(subject.arguments)})")
         if not all(map(inspect.isfunction, preconditions_of(function) + postconditions_of(function))):
-            raise self._port.unfit(function, f"a contract of {function.__name__} is no function")
+            raise self._port.unfit(
+                function, f"a contract of {function.__name__} is no function; use a function or a lambda"
+            )
         return function
 
     def _namesake(self, function: Function, wanted: Function, contracts_of: Callable[..., list[Function]]) -> Function:
@@ -193,15 +201,19 @@ class Prover:
             return any(value is containers.get(name) for name in subject.changes)
 
         def call() -> Names:
-            with interpreter.watching(f"a change to something that must stay in {function.__name__}", may_change):
+            with interpreter.watching(
+                f"a change to something that must stay in {function.__name__}; make it in a caller", may_change
+            ):
                 result = interpreter.call(function, *arguments)
             return {"result": arguments if subject.changes else result, "chains_after": known.get("chains")}
 
         # The postconditions are goals of their own. An inner call may have other arguments, so it must show them again.
         interpreter.proved_elsewhere = {function} if subject in self._with_postconditions else set()
+        interpreter.visited = []
         with interpreter.procedure() if subject.changes else nullcontext():
             self._calls[key] = self._outcome(call, {})
         interpreter.proved_elsewhere = set()
+        self._visits += interpreter.visited
         return self._calls[key]
 
     def _with_a_result(self, subject: Subject, result: Value) -> Names:
@@ -261,8 +273,14 @@ class Prover:
         code = theorem.__code__
         place = f"{self._port.shown(code.co_filename)}:{code.co_firstlineno}"
         statement = " ".join((inspect.getdoc(theorem) or "").split())
-        visited, self._interpreter.visited = self._interpreter.visited, []
-        return Goal(subject.function, theorem.__name__, statement, place, kind, counterexample, visited)
+        return Goal(subject.function, theorem.__name__, statement, place, kind, counterexample, self._reached)
+
+    def _reached(self, wanted: AbstractSet[Statement], seconds: float) -> set[Statement]:
+        """Call this only after all goals are proved."""
+        visits, assumed = self._of_the_lemma
+        found = reached(wanted, visits, Inquiry(assumed), seconds)
+        known = [*self._arguments.ranges, self._is_valid, *self._interpreter.sizes.definitions]
+        return found | reached(wanted - found, self._visits, Inquiry(known), seconds)
 
     def _values(self, model: Model) -> dict[str, Any]:
         seen: dict[int, Value] = {}

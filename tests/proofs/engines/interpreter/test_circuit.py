@@ -2,7 +2,7 @@
 
 import z3
 
-from hammer2_proofs.engines.interpreter.circuit import atom, first_possible, scope
+from hammer2_proofs.engines.interpreter.circuit import Inquiry, atom, scope
 
 
 def test_a_case_that_only_fractions_can_have_is_excluded():
@@ -10,5 +10,7 @@ def test_a_case_that_only_fractions_can_have_is_excluded():
     with scope():
         known = [atom(x + y == 1)]
         impossible, fractional, whole = atom(x + y > 1), atom(x == y), atom(3 * x == 4 * y + 3)
-        assert first_possible(known, [impossible, fractional], 60) is None
-        assert first_possible(known, [impossible, fractional, whole], 60) == 2
+        assert Inquiry(known).first_possible([impossible, fractional], 60) is None
+        assert Inquiry(known).first_possible([impossible, fractional, whole], 60) == 2
+        assert [*Inquiry(known).models_for([impossible, fractional], 60)] == []
+        assert [model.holds(whole) for model in Inquiry(known).models_for([fractional, whole], 60)] == [True]

@@ -96,6 +96,10 @@ AT_THE_IMPORT = [
     ("A = 1" + " + 0" * 250 + " #", "nested"),
     ("A = 1" + " + 0" * 20_000 + " #", "nested"),
     ("return #", "syntax error"),
+    ("import logging\nlogging.basicConfig() #", "runs at the import"),
+    ("import logging\nlog = logging.getLogger(print()) #", "no plain constant"),
+    ("import logging\nlog = logging.getLogger()\n@dataclass\nclass Box:\n log: object = log #", "logger"),
+    ("from enum import auto\nA = auto() #", "no plain constant"),
 ]
 
 
