@@ -1,7 +1,6 @@
 """Let CrossHair confirm the contracts of the plain port on all paths. FOLDER is a copy that takes its place."""
 
 import inspect
-import logging
 import shlex
 import sys
 from collections.abc import Generator, Iterable, Sequence
@@ -57,7 +56,6 @@ def _examine(folder: Path, masters: int, more_faults: int, group: Group) -> list
     import_module("crosshair.core_and_libs")
     from hammer2_proofs.plain.contracts.checkers import with_preconditions_only
 
-    logging.disable()  # a copy may log, and the time of a record differs between two runs of a path
     port, findings = Port(folder), []
     with patch.object(icontract._checkers, "decorate_with_checker", with_preconditions_only), port.imported():  # noqa: SLF001 - it has no hook
         from hammer2_proofs.plain.contracts.cases import CASES

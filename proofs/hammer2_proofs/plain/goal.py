@@ -21,6 +21,8 @@ class Kind(Enum):
     """A decorator of a copy is no weaker than the original's."""
     INDUCTION = "induction"
     """A step keeps the theorem on sequences of calls, and its invariant."""
+    CONTRACT = "contract"
+    """CrossHair's run of one call on all paths. It has an answer only if it fails."""
     TEST = "test"
     """A run beyond the bounds of that theorem. It has an answer only if it fails."""
 
@@ -73,6 +75,6 @@ class Answer:
         lines = [self.statement, *self.detail.splitlines()]
         if self.status is Status.REFUTED and self.kind is Kind.INDUCTION:
             lines.insert(1, "Python has executed this program, which breaks the rule in its first line:")
-        elif self.status is Status.REFUTED and self.kind is not Kind.TEST:
+        elif self.status is Status.REFUTED and self.kind not in (Kind.CONTRACT, Kind.TEST):
             lines.insert(1, "z3 found this counterexample, and Python has executed it:")
         return [f"    {line}" for line in lines if line]

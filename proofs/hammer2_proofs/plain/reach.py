@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from hammer2_proofs.engines.interpreter.visits import Statement
 
-CONTRACT_MODULES: Final = ("theorems", "contracts")
+CONTRACT_MODULES: Final = ("theorems", "contracts", "recovery_contracts")
 
 
 class Code(NamedTuple):
@@ -33,17 +33,30 @@ def code_of(trees: Mapping[Path, ast.Module]) -> list[Code]:
     """Return the functions of a package, except those that only state contracts or belong to a protocol."""
     functions = [(file, node) for file, tree in trees.items() for node in _functions(tree)]
     of_contracts = {node for file, node in functions if file.stem in CONTRACT_MODULES}
-    imports = [node for tree in trees.values() for node in tree.body if isinstance(node, ast.ImportFrom)]
-    used = {alias.name for node in imports for alias in node.names if alias.asname}
-    callers = {node for _, node in functions} - of_contracts
+    callers = [(file, node) for file, node in functions if node not in of_contracts]
     while callers:  # a function of those modules is code too if any code names it
-        parts = [each for node in callers for part in node.body for each in ast.walk(part)]
-        used |= {each.id for each in parts if isinstance(each, ast.Name)}
-        used |= {each.attr for each in parts if isinstance(each, ast.Attribute)}
-        callers = {node for node in of_contracts if node.name in used}
-        of_contracts -= callers
+        used = {name for file, node in callers for name in _of_contract_modules(file, trees[file], node)}
+        callers = [(file, node) for file, node in functions if node in of_contracts and node.name in used]
+        of_contracts -= {node for _, node in callers}
     found = [Code(file, node.name, _statements(file, node)) for file, node in functions if node not in of_contracts]
     return [each for each in found if each.statements]
+
+
+def _of_contract_modules(file: Path, module: ast.Module, function: ast.FunctionDef) -> Iterator[str]:
+    """Yield the names that a function's body may take from those modules."""
+    imported = {
+        alias.asname or alias.name: alias.name
+        for node in module.body
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+        if alias.name in CONTRACT_MODULES or (node.module or "").rpartition(".")[2] in CONTRACT_MODULES
+    }
+    for node in (each for part in function.body for each in ast.walk(part)):
+        match node:
+            case ast.Attribute(ast.Name(owner), name) if owner in imported:
+                yield name
+            case ast.Name(name) if name in imported or file.stem in CONTRACT_MODULES:
+                yield imported.get(name, name)
 
 
 def _functions(owner: ast.Module | ast.ClassDef) -> Iterator[ast.FunctionDef]:

@@ -17,7 +17,9 @@ from hammer2_proofs.engines.interpreter.circuit import GaveUp, Undecided, scope
 from hammer2_proofs.engines.interpreter.limits import Refused
 from hammer2_proofs.engines.interpreter.visits import Statement
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.plain.confirming import Group, findings_for
 from hammer2_proofs.plain.copies import require_functions
+from hammer2_proofs.plain.finding import Finding, Verdict
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Answer, Goal, Kind
 from hammer2_proofs.plain.reach import Reach
@@ -78,6 +80,8 @@ class Proof:
     answers: list[Answer] = field(default_factory=list)
     reached: set[Statement] = field(default_factory=set)
     """The statements of the port for which z3 has found a run of a proved goal."""
+    findings: list[Finding] = field(default_factory=list)
+    """Those of CrossHair."""
 
     def __post_init__(self) -> None:
         if sys.flags.optimize:
@@ -173,6 +177,24 @@ class Proof:
         except click.ClickException as error:
             return error.message
 
+    def run_contracts(self, groups: Iterable[Group], masters: int) -> ExitStatus:
+        """Let CrossHair confirm contracts. A function that it cannot follow is left to the other checks."""
+        with closing(findings_for(self.folder, groups, masters)) as findings:
+            for finding in findings:
+                self.findings.append(finding)
+                if finding.verdict is Verdict.REFUTED:
+                    rule, _, detail = finding.detail.partition("\n")
+                    status, statement = Status.REFUTED, "CrossHair found this call, and Python has executed it:"
+                elif finding.verdict is Verdict.NEVER_CALLED:
+                    rule, detail = "its contract", finding.detail
+                    status, statement = Status.UNDECIDED, "CrossHair has found no call to check."
+                else:
+                    continue
+                place = f"one call on {counted(masters, 'master')}"
+                answer = Answer(finding.function, rule, statement, place, Kind.CONTRACT, masters, status, 0, detail)
+                return self._record(answer, set())
+        return ExitStatus.AGREE
+
     def run_tests(self) -> ExitStatus:
         """Test larger clusters, and indirect blocks. Only a failure gives an answer. Raises ClickException."""
         for request in (Request(self.folder, "machine"), Request(self.folder, "tree", callers=SHIPPED_CALLERS)):
@@ -198,7 +220,7 @@ class Proof:
 
     def theorems(self, slots: int) -> list[Answer]:
         """Return the answers on the votes and the marks for one number of slots."""
-        others = Kind.STRENGTH, Kind.INDUCTION, Kind.TEST
+        others = Kind.STRENGTH, Kind.INDUCTION, Kind.CONTRACT, Kind.TEST
         return [answer for answer in self.answers if answer.slots == slots and answer.kind not in others]
 
     @property

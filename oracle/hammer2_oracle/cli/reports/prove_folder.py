@@ -3,7 +3,8 @@
 import json
 import os
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from enum import Enum
 from pathlib import Path
 from textwrap import wrap
 from typing import Any, Final
@@ -15,10 +16,11 @@ from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.plain.confirming import BEYOND_THE_THEOREM, MASTERS, OTHER_MODULES, gaps, summary
 from hammer2_proofs.plain.copies import how_to_run_on
 from hammer2_proofs.plain.goal import Answer, Kind
 from hammer2_proofs.plain.reach import Reach, Standing
-from hammer2_proofs.plain.run import FEW_NODES, FEW_SLOTS, KEYS, QUERY_SECONDS, Case, Proof, cases_for
+from hammer2_proofs.plain.run import FEW_NODES, FEW_SLOTS, KEYS, QUERY_SECONDS, Proof, cases_for
 from hammer2_proofs.plain.votes.arguments import ANCESTORS
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -34,6 +36,15 @@ SUMMARY: Final = (
 )
 
 
+class Stage(Enum):
+    """A part of the proof, with its words in the display of progress."""
+
+    VOTES = "the votes"
+    FIRST_CONTRACTS = "the contracts of the writes, loads and snapshots"
+    INDUCTION = "the theorem"
+    OTHER_CONTRACTS = "the other contracts"
+
+
 def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool, verbose: bool) -> ExitStatus:
     """Prove a few slots first, where a mistake shows soonest. By default, only the votes then take all."""
     started = _cpu_seconds()
@@ -46,11 +57,12 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
             def announce(text: str) -> None:
                 update(text=text)
 
-            for size, cases in _stages(most, nodes):
-                status = proof.run(size, announce) if cases is None else proof.run_induction(cases, announce)
+            for stage, size in _stages(most, nodes):
+                announce(stage.value)
+                status = _run_stage(proof, stage, size, announce)
                 if status is not ExitStatus.AGREE:
                     break
-                if cases is not None:
+                if stage is Stage.INDUCTION:
                     proved_slots = size
             else:
                 proof.require_all_operations()
@@ -70,6 +82,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         report |= {"nodes": nodes, "keys": KEYS}
         results: dict[str, Any] = {"results": [*map(_as_json, proof.answers)]}
         results |= {name: None if status else value for name, value in _reach_as_json(reach).items()}
+        results["contracts"] = [each._asdict() | {"verdict": each.verdict.value} for each in proof.findings]
         click.echo(
             json.dumps(
                 report | results | {"restrictions": restrictions_json(restrictions), "cpu_seconds": round(seconds, 3)}
@@ -97,6 +110,9 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
     _show_functions(screen, theorems)
     for line in wrap(f"proved    {SUMMARY}", WIDTH, subsequent_indent=" " * 10):
         screen.line(line)
+    for paragraph in (f"confirmed by CrossHair: {summary(proof.findings, min(MASTERS, nodes))}", *gaps(proof.findings)):
+        for line in wrap(paragraph, WIDTH, subsequent_indent="    "):
+            screen.line(line)
     _show_reach(screen, reach, folder)
     if slots is None:
         screen.line(
@@ -113,18 +129,30 @@ def _cpu_seconds() -> float:
     return sum(os.times()[:4])
 
 
-def _stages(slots: int, nodes: int) -> Iterator[tuple[int, list[Case] | None]]:
-    """Yield a number of slots with the cases of the induction, or with None for the votes.
-
-    A mistake that needs many nodes usually shows on the most, so those come before the sizes in between.
-    """
-    few = min(FEW_NODES, nodes)
-    yield min(FEW_SLOTS, slots), None
-    yield few, cases_for(range(1, few + 1))
+def _stages(slots: int, nodes: int) -> Iterator[tuple[Stage, int]]:
+    """Yield each stage with its bound. CrossHair begins with the modules in which the induction finds least."""
+    few, masters = min(FEW_NODES, nodes), min(MASTERS, nodes)
+    yield Stage.VOTES, min(FEW_SLOTS, slots)
+    yield Stage.FIRST_CONTRACTS, masters
+    yield Stage.INDUCTION, few
+    yield Stage.OTHER_CONTRACTS, masters
     if slots > FEW_SLOTS:
-        yield slots, None
+        yield Stage.VOTES, slots
     if nodes > few:
-        yield nodes, cases_for([nodes, *range(few + 1, nodes)])
+        yield Stage.INDUCTION, nodes
+
+
+def _run_stage(proof: Proof, stage: Stage, size: int, announce: Callable[[str], None]) -> ExitStatus:
+    """A mistake that needs many nodes usually shows on the most, so those come before the sizes in between."""
+    match stage:
+        case Stage.VOTES:
+            return proof.run(size, announce)
+        case Stage.FIRST_CONTRACTS:
+            return proof.run_contracts(BEYOND_THE_THEOREM, size)
+        case Stage.OTHER_CONTRACTS:
+            return proof.run_contracts(OTHER_MODULES, size)
+    sizes = range(1, size + 1) if size <= FEW_NODES else [size, *range(FEW_NODES + 1, size)]
+    return proof.run_induction(cases_for(sizes), announce)
 
 
 def _show_functions(screen: Screen, theorems: list[Answer]) -> None:
@@ -137,16 +165,16 @@ def _show_functions(screen: Screen, theorems: list[Answer]) -> None:
 
 
 def _show_reach(screen: Screen, reach: Reach, folder: Path) -> None:
-    gaps = {
+    unreached = {
         "Partly proved, because z3 has found no run to these lines": [*reach.partly_proved()],
-        "Only tested, and not proved": [*reach.not_proved()],
+        "Only tested, apart from the contracts that CrossHair confirms": [*reach.not_proved()],
     }
     paragraphs = [f"Within these bounds, {reach.summary()}"]
-    paragraphs += [f"{title}: {', '.join(names)}" for title, names in gaps.items() if names]
+    paragraphs += [f"{title}: {', '.join(names)}" for title, names in unreached.items() if names]
     for paragraph in paragraphs:
         for line in wrap(paragraph, WIDTH, subsequent_indent="    "):
             screen.line(line)
-    if any(gaps.values()):
+    if any(unreached.values()):
         screen.line(f"Test it with: {pasted('test', from_here(str(folder)))}, and with conform")
 
 

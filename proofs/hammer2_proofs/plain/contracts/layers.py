@@ -4,7 +4,6 @@ A chain's ``hmp`` is its slot. The assertions are the rules for a caller of thes
 """
 
 from dataclasses import replace
-from typing import Any
 
 from hammer2_plain import failures, locking
 from hammer2_plain.structures import BLANK, Blockref, Chain, Cluster, Inode, Iocb, Item, Pfs
@@ -12,10 +11,6 @@ from hammer2_proofs.engines.symbolic.members import Choices
 from hammer2_spec.vocabulary import INODE_BYTES, TID_MAX, BrefType, ChainFlag, ClusterFlag, Error, Resolve
 
 ID_BYTES = 16
-
-
-class Lacking(Exception):
-    """The port has used something that these layers lack. That refutes nothing."""
 
 
 class Layers:
@@ -39,11 +34,6 @@ class Layers:
         self.reads: list[tuple[Chain, Iocb]] = []
         """Those that have not ended."""
         self.tids = [choose.number(f"tid of disk {slot}", TID_MAX // 2) for slot in self.slots]
-
-    def __getattr__(self, name: str) -> Any:
-        if name.startswith("__"):
-            raise AttributeError(name)
-        raise Lacking(f"it uses {name}, which CrossHair's chain layer lacks")
 
     def fails(self, call: str, slot: int) -> bool:
         """Decide whether a call has a fault."""

@@ -13,10 +13,11 @@ from crosshair.statespace import RootNode, StateSpace, VerificationStatus, conte
 
 from hammer2_plain.structures import Cluster
 from hammer2_proofs.engines.symbolic.members import Choices, Symbolic
+from hammer2_proofs.plain.blame import refuse_a_lacking_call
 from hammer2_proofs.plain.contracts.arguments import World
 from hammer2_proofs.plain.contracts.cases import Case
 from hammer2_proofs.plain.contracts.checkers import check, values_of, violated
-from hammer2_proofs.plain.contracts.layers import Lacking
+from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.finding import Finding, Verdict
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.support.broken_rule import rule_broken_by
@@ -60,11 +61,10 @@ class Repeated:
     def __init__(self, made: Made) -> None:
         self._values: Iterator[Any] = (value for _, value in made)
 
-    def number(self, *_name_and_bounds: Any, **_bounds: int) -> Any:
-        """Return the next value."""
+    def _next(self, *_arguments: Any, **_keywords: Any) -> Any:
         return next(self._values, 0)
 
-    word = happens = number
+    number = word = happens = _next
 
 
 def run(function: Any, case: Case, masters: int, choose: Choices) -> bool:
@@ -124,9 +124,11 @@ def explore(port: Port, name: str, case: Case, masters: int) -> Finding:
 def _repeat(port: Port, name: str, case: Case, masters: int, made: Made) -> Finding:
     try:
         run(port.function(name), case, masters, Repeated(made))
-    except Lacking as lacking:
-        return Finding(name, Verdict.NOT_CONFIRMED, str(lacking))
     except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
+        try:
+            refuse_a_lacking_call(error)
+        except Unfit:
+            return Finding(name, Verdict.NOT_CONFIRMED, f"CrossHair's chain layer lacks a call: {error}")
         place = port.place_of(error)
         lines = [rule_broken_by(error), *([f"at {place[0]}:{place[1]}"] if place else []), *_described(made)]
         return Finding(name, Verdict.REFUTED, "\n".join(lines))
