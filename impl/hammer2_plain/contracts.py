@@ -188,8 +188,13 @@ def the_cluster_is_referenced(cluster: Cluster) -> bool:
 
 
 def the_cluster_is_locked(cluster: Cluster) -> bool:
-    """The caller holds the lock, and the reference that goes with it."""
+    """The caller holds the lock and its reference. A write needs an exclusive lock, which no cluster records."""
     return is_locked(cluster) and cluster.refs > 0
+
+
+def the_lock_keeps_its_reference(cluster: Cluster) -> bool:
+    """Only ``unlock`` may release the last reference to a locked cluster."""
+    return cluster.refs > (1 if is_locked(cluster) else 0)
 
 
 def the_cluster_is_not_locked(cluster: Cluster) -> bool:
@@ -218,7 +223,7 @@ def there_is_a_focus(cluster: Cluster) -> bool:
 
 
 def the_focus_is_modified(cluster: Cluster) -> bool:
-    """``modify`` or ``create`` has succeeded."""
+    """The flag lasts until the next flush, so the caller must also check the result of its own ``modify``."""
     return there_is_a_focus(cluster) and cluster.member(cluster.focus).flags & ChainFlag.MODIFIED != 0
 
 
@@ -278,7 +283,10 @@ def the_result_is_an_unlocked_copy(cluster: Cluster, result: Cluster) -> bool:
 
 
 def the_result_holds_the_lock_of_this_chain(chain: Chain, result: Cluster) -> bool:
-    """It has one reference, and the chain is its only member and its focus."""
+    """It has one reference, and the chain is its only member and its focus.
+
+    The chain gets slot 0, with that node's role and mark. So write only a super-root or a sole node through it.
+    """
     is_alike = result.pmp is chain.pmp and result.ddflag == (1 if chain.bref.type == BrefType.INODE else 0)
     return is_alike and result.members() == {0: chain} and result.focus == 0 and result.refs == 1 and is_locked(result)
 
@@ -393,7 +401,10 @@ def the_members_are_one_element_from_readable_nodes(cparent: Cluster, result: Fo
 
 
 def the_scan_keeps_the_cluster_or_releases_it(cluster: Cluster, result: Found, OLD: Old) -> bool:
-    """At the end, and after an error, the cluster has lost its members, its lock and one reference."""
+    """If it returns no element, the cluster has lost its members, its lock and one reference.
+
+    An element that is returned keeps those even if it has an error, so the caller must release it.
+    """
     if result[0] is None:
         return bool(cluster.refs == OLD.cluster.refs - 1 and not is_locked(cluster) and not slots_of(cluster))
     return result[0] is cluster and the_cluster_keeps_its_lock_and_references(cluster, OLD)

@@ -3,6 +3,7 @@
 import tomllib
 from pathlib import Path
 
+import click
 import pytest
 
 from hammer2_proofs.plain.confirming import MASTERS, findings_for, gaps
@@ -40,9 +41,16 @@ def test_a_precondition_that_is_never_met_confirms_nothing(tmp_path):
     assert finding.verdict is Verdict.NEVER_CALLED
 
 
-def test_a_call_that_the_layers_lack_is_named_and_refutes_nothing(tmp_path):
-    finding = with_a_line(tmp_path, "below.chain_prefetch(chain)")
-    assert (finding.verdict, "chain_prefetch" in gaps([finding])[0]) == (Verdict.NOT_CONFIRMED, True)
+def test_a_call_that_the_layers_lack_is_refused(tmp_path):
+    with pytest.raises(click.ClickException, match=r"locking\.py:\d+: chain_prefetch"):
+        with_a_line(tmp_path, "below.chain_prefetch(chain)")
+
+
+@long
+def test_a_function_without_a_case_is_named(tmp_path):
+    new = "@icontract.ensure(lambda result: result.refs == 1)\ndef allocate_like("
+    edit = {"file": "locking.py", "old": "def allocate_like(", "new": new}
+    assert "allocate_like" in gaps([finding_for(tmp_path, "locking.allocate_like", edit)])[0]
 
 
 @long

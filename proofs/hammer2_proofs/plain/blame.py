@@ -16,16 +16,14 @@ CHECKS: Final = "hammer2_proofs"
 def lacking_call(name: str) -> str:
     """Return the cause and the remedy for an attribute that the chain layer lacks."""
     return (
-        f"{name} is no call of the theorem's chain layer; use only the calls of Below and Disks that the plain port "
-        "makes in the theorem's operations, or move this one to their caller"
+        f"{name} is no call of this check's chain layer; use only the calls of Below and Disks that the plain port "
+        "makes in this operation, or move this one to its caller"
     )
 
 
 def unfit_call(name: str, error: TypeError) -> str:
     """Return the same for arguments that a call does not take."""
-    return (
-        f"{name} of the theorem's chain layer does not take these arguments ({error}); call it as the plain port does"
-    )
+    return f"{name} of this check's chain layer does not take these arguments ({error}); call it as the plain port does"
 
 
 def refuse_a_lacking_call(error: BaseException) -> None:

@@ -6,7 +6,6 @@ import sys
 from collections.abc import Generator, Iterable, Sequence
 from contextlib import closing
 from functools import partial
-from importlib import import_module
 from pathlib import Path
 from textwrap import indent
 from typing import Any, Final
@@ -35,14 +34,17 @@ BEYOND_THE_THEOREM: Final = (("snapshots", "loading", "accessors"), ("writes",))
 OTHER_MODULES: Final = (("vote", "marks", "locking", "lookups"), ())
 """The empty group stands for all that no group names."""
 BY_Z3: Final = (*OPERATIONS, "failures.store", "failures.read_roots", "vote.decide", "vote.winners", "marks.new_marks")
-NO_CASE: Final = "CrossHair has no arguments for it"
+NO_CASE: Final = "these are not on its list"
 
 type Group = Sequence[str]
 """The names of modules, or of functions with their module."""
 
 
 def findings_for(folder: Path, groups: Iterable[Group], masters: int, more_faults: int = 0) -> Generator[Finding]:
-    """Yield a finding for each function that has a contract or a case. A group ends at its first refutation."""
+    """Yield a finding for each function that has a contract or a case. A group ends at its first refutation.
+
+    Raises ClickException if the copy is unfit.
+    """
 
     def lost(death: object) -> list[Finding]:
         return [Finding("a group of functions", Verdict.NOT_CONFIRMED, f"{death}, perhaps for lack of memory")]
@@ -53,7 +55,8 @@ def findings_for(folder: Path, groups: Iterable[Group], masters: int, more_fault
 
 
 def _examine(folder: Path, masters: int, more_faults: int, group: Group) -> list[Finding]:
-    import_module("crosshair.core_and_libs")
+    import crosshair.core_and_libs  # noqa: F401 - it registers its models of the built-in types
+
     from hammer2_proofs.plain.contracts.checkers import with_preconditions_only
 
     port, findings = Port(folder), []
@@ -103,10 +106,10 @@ def gaps(findings: Sequence[Finding]) -> list[str]:
     groups: dict[tuple[str, str], list[str]] = {}
     for each in findings:
         if each.verdict is not Verdict.CONFIRMED:
-            cover = "z3 proves" if each.function in BY_Z3 else "test and conform only test"
+            cover = "z3 proves them" if each.function in BY_Z3 else "test and conform check them at each call"
             groups.setdefault((each.detail, cover), []).append(each.function.partition(".")[2] or each.function)
     return [
-        f"Not confirmed by CrossHair: {', '.join(names)} ({reason}); {cover} these instead"
+        f"Not confirmed by CrossHair: {', '.join(names)} ({reason}); {cover} instead"
         for (reason, cover), names in groups.items()
     ]
 

@@ -184,6 +184,7 @@ class Proof:
                 self.findings.append(finding)
                 if finding.verdict is Verdict.REFUTED:
                     rule, _, detail = finding.detail.partition("\n")
+                    rule = f'"{rule}"' if " " in rule else rule
                     status, statement = Status.REFUTED, "CrossHair found this call, and Python has executed it:"
                 elif finding.verdict is Verdict.NEVER_CALLED:
                     rule, detail = "its contract", finding.detail

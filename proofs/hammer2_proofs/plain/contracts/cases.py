@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from hammer2_plain.structures import Cluster, Inode, Iocb
+from hammer2_plain.structures import Cluster, Inode
 from hammer2_proofs.engines.symbolic.words import WORD_BITS
 from hammer2_proofs.plain.contracts.arguments import State, World
 from hammer2_spec.vocabulary import (
@@ -247,7 +247,7 @@ def load_async(world: World) -> Steps:
             world.load(chain)
     valid = sound_members(world, cluster) if are_current(world, sound_members(world, cluster)) else []
     valid = [chain for chain in valid if chain.flags & ChainFlag.MODIFIED] or valid
-    delivered: list[Iocb] = []
+    delivered: list[Any] = []
     yield world, cluster, lambda iocb: delivered.append(replace(iocb)), "pointer"
     world.end_reads()
 

@@ -90,7 +90,9 @@ class Layers:
 
     def check_the_counts(self, own: list[Cluster]) -> None:
         """After a call, only the caller's clusters are left, and they account for each reference and each lock."""
-        assert all(cluster in own for cluster in self.clusters), "no cluster may be left"
+        assert all(cluster in own for cluster in self.clusters), (
+            "each cluster that the call does not return must be released"
+        )
         assert all(cluster.refs > 0 for cluster in self.clusters), "a cluster must be freed with its last reference"
         for chain in self.chains:
             holders = [cluster for cluster in self.clusters if any(item.chain is chain for item in cluster.array)]
@@ -149,7 +151,7 @@ class Layers:
 
     def inode_unlock_ex(self, _ip: Inode, cluster: Cluster) -> None:
         """Unlock the result of ``inode_create``."""
-        locking.unlock(self, cluster)
+        locking.unlock(self, cluster)  # type: ignore[arg-type] # it neither searches nor inserts
 
     def flush(self, chain: Chain) -> None:
         """Store a chain."""
@@ -173,8 +175,10 @@ class Layers:
         while self.reads:
             chain, iocb = self.reads.pop()
             self._wait()
-            iocb.error = self.error_of("read", chain.hmp)
-            iocb.dio = None if iocb.error else bytes([1 + chain.hmp])
+            if error := self.error_of("read", chain.hmp):
+                iocb.error = error
+            else:
+                iocb.dio = bytes([1 + chain.hmp])
             iocb.callback(iocb)
 
     # Calls that only leave a record

@@ -17,7 +17,6 @@ from hammer2_proofs.plain.blame import refuse_a_lacking_call
 from hammer2_proofs.plain.contracts.arguments import World
 from hammer2_proofs.plain.contracts.cases import Case
 from hammer2_proofs.plain.contracts.checkers import check, values_of, violated
-from hammer2_proofs.plain.copies import Unfit
 from hammer2_proofs.plain.finding import Finding, Verdict
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.support.broken_rule import rule_broken_by
@@ -61,14 +60,15 @@ class Repeated:
     def __init__(self, made: Made) -> None:
         self._values: Iterator[Any] = (value for _, value in made)
 
-    def _next(self, *_arguments: Any, **_keywords: Any) -> Any:
-        return next(self._values, 0)
-
-    number = word = happens = _next
+    def __getattr__(self, _kind_of_choice: str) -> Any:
+        return lambda *_arguments, **_keywords: next(self._values, 0)
 
 
-def run(function: Any, case: Case, masters: int, choose: Choices) -> bool:
-    """Make one call, and return whether its precondition was met. Any exception is a failure."""
+def run(function: Any, case: Case, masters: int, choose: Choices, results: list[object]) -> bool:
+    """Make one call, and return whether its precondition was met. Any exception is a failure.
+
+    ``results`` gets the result of the call, before that is checked.
+    """
     world = World(choose, [PfsType.MASTER] * masters, case.most_faults)
     steps = case.steps(world)
     arguments = next(steps)
@@ -78,6 +78,7 @@ def run(function: Any, case: Case, masters: int, choose: Choices) -> bool:
     snapshots = function.__postcondition_snapshots__
     old = {each.name: each.capture(**{name: values[name] for name in each.args}) for each in snapshots}
     result = function.__wrapped__(*arguments)
+    results.append(result)
     check([function.__postconditions__], {**values, "result": result, "OLD": SimpleNamespace(**old)})
     with suppress(StopIteration):
         steps.send(result)
@@ -86,7 +87,7 @@ def run(function: Any, case: Case, masters: int, choose: Choices) -> bool:
 
 
 def explore(port: Port, name: str, case: Case, masters: int) -> Finding:
-    """Return CrossHair's verdict on one operation."""
+    """Return CrossHair's verdict on one operation. Raises Unfit."""
     function, root = port.function(name), RootNode()
     choose: Recorded
     calls = 0
@@ -94,7 +95,7 @@ def explore(port: Port, name: str, case: Case, masters: int) -> Finding:
     def run_a_path(_arguments: object) -> bool:
         nonlocal choose
         choose = Recorded()
-        return run(function, case, masters, choose)
+        return run(function, case, masters, choose, [])
 
     def end_a_path(
         space: StateSpace, _old: object, _new: object, is_met: bool, error: object, _: object
@@ -109,8 +110,12 @@ def explore(port: Port, name: str, case: Case, masters: int) -> Finding:
     # CrossHair's own versions of these are slow, and its ``a - b`` on sets is a view that follows later changes of b.
     for kind in (set, bytes, bytearray):
         core._PATCH_REGISTRATIONS.pop(kind, None)  # noqa: SLF001 - CrossHair can only add a patch
-    limits = {"per_condition_timeout": SECONDS, "per_path_timeout": SECONDS}
-    options = DEFAULT_OPTIONS.overlay(max_iterations=sys.maxsize, max_uninteresting_iterations=sys.maxsize, **limits)
+    options = DEFAULT_OPTIONS.overlay(
+        per_condition_timeout=SECONDS,
+        per_path_timeout=SECONDS,
+        max_iterations=sys.maxsize,
+        max_uninteresting_iterations=sys.maxsize,
+    )
     exploration = core.explore_paths(run_a_path, inspect.Signature(), options, root, end_a_path)
     for made in exploration:
         return _repeat(port, name, case, masters, made)
@@ -122,15 +127,14 @@ def explore(port: Port, name: str, case: Case, masters: int) -> Finding:
 
 
 def _repeat(port: Port, name: str, case: Case, masters: int, made: Made) -> Finding:
+    results: list[object] = []
     try:
-        run(port.function(name), case, masters, Repeated(made))
+        run(port.function(name), case, masters, Repeated(made), results)
     except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
-        try:
-            refuse_a_lacking_call(error)
-        except Unfit:
-            return Finding(name, Verdict.NOT_CONFIRMED, f"CrossHair's chain layer lacks a call: {error}")
+        refuse_a_lacking_call(error)
         place = port.place_of(error)
         lines = [rule_broken_by(error), *([f"at {place[0]}:{place[1]}"] if place else []), *_described(made)]
+        lines += [f"The call has returned {result}." for result in results if isinstance(result, int | None)]
         return Finding(name, Verdict.REFUTED, "\n".join(lines))
     return Finding(name, Verdict.NOT_CONFIRMED, "it fails under CrossHair, but not with the same values in Python")
 
