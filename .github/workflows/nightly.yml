@@ -25,7 +25,7 @@ jobs:
           - part: plain-port-larger
             names: plain-port-larger
           - part: store
-            names: state-machine survival
+            names: state-machine store-sweeps survival
           - part: mutation
             names: mutation needs wrong-ports
           - part: interleavings
