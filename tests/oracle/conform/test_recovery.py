@@ -44,7 +44,8 @@ def run(*words):
 
 def offer(parts, code=""):
     Path("mine.py").write_text(
-        f"import port\n{code}\nport.note_broken_postconditions()\nport.harness.serve('mine', '1', 'repaired', {parts})\n"
+        f"import port\n{code}\nport.note_broken_postconditions()\n"
+        f"port.harness.serve('mine', '1', 'repaired', {parts})\n"
     )
 
 

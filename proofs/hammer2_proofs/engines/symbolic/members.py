@@ -43,7 +43,7 @@ class Symbolic:
 
     def happens(self, name: str) -> bool:
         """Fork the path."""
-        return self._make.space.smt_fork(desc=name)
+        return bool(self._make.space.smt_fork(desc=name))
 
 
 def blockref_fields(choose: Choices, name: str, flags: str) -> Fields:

@@ -43,7 +43,7 @@ class World(Layers):
 
     def chain(self, name: str, slot: int) -> Chain:
         """Return any chain without an error, a parent or data."""
-        with NoTracing():
+        with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
             chain = Chain(Blockref(**blockref_fields(self.choose, name, "bflags")), hmp=slot, pmp=self.pfs)
             assign(chain, chain_fields(self.choose, name) | {"error": 0})
         self.chains.append(chain)
