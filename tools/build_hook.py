@@ -29,9 +29,9 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
             return
         included = build_data["force_include"]
         included[str(Path(self.root, "data"))] = "hammer2_proofs/data"
-        for file in Path(self.root, "examples", "repaired").iterdir():
+        for file in Path(self.root, "examples", "repaired").rglob("*"):
             if file.suffix in (".py", ".md"):
-                included[str(file)] = f"hammer2_proofs/data/examples/repaired/{file.name}"
+                included[str(file)] = f"hammer2_proofs/data/{file.relative_to(self.root)}"
         scan = runpy.run_path(f"{self.root}/oracle/hammer2_oracle/selfcheck/claims/marked_tests.py")["marked_tests"]
         index = Path(self._generated.name, "marked_tests.json")
         index.write_text(json.dumps([*scan(Path(self.root))]), encoding="utf-8")

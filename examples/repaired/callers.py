@@ -76,7 +76,7 @@ class Held:
 def check(error: int) -> None:
     """Refuse the call after an error."""
     if error:
-        raise Refused
+        raise Refused(error)
 
 
 def take_guard(held: Held, inode: Cluster, mode: int) -> Cluster:

@@ -25,6 +25,11 @@ class Blockref:
     data_off: int = 0
     """Media offset; the low six bits are the size radix."""
 
+    @property
+    def bflags(self) -> int:
+        """The name of ``flags`` in the plain port, which runs on stored chains too."""
+        return self.flags
+
 
 @dataclass(slots=True, eq=False)
 class Pfs:

@@ -67,9 +67,8 @@ def has_given_up_version(image: Image) -> bool:
 class Disk:
     """A device with a volatile cache: a loss of power endangers all writes since the last sync."""
 
-    size: Final = MIN_VOLUME_BYTES
-
-    def __init__(self, durable: Image | None = None) -> None:
+    def __init__(self, durable: Image | None = None, size: int = MIN_VOLUME_BYTES) -> None:
+        self.size: Final = size
         self.durable = durable or Image({})
         self.has_power = True
         self.fails_during: Phase | None = None
@@ -90,7 +89,7 @@ class Disk:
 
     def copy(self) -> "Disk":
         """Return another disk with the same synced contents and the same power, and without planned failures."""
-        copy = Disk(self.durable)
+        copy = Disk(self.durable, self.size)
         copy.has_power = self.has_power
         return copy
 

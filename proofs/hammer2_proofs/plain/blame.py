@@ -43,7 +43,7 @@ def refuse_a_lacking_call(error: BaseException) -> None:
 
 
 def _is_layer(value: object) -> bool:
-    return type(value).__module__.startswith(CHECKS) and hasattr(value, "chain_lock")
+    return type(value).__module__.startswith((CHECKS, "real_disks")) and hasattr(value, "chain_lock")
 
 
 def origin_of(error: BaseException) -> str:

@@ -17,7 +17,7 @@ from hammer2_cluster.core.program import from_here, quoted
 from hammer2_proofs import plain
 
 PACKAGE: Final = "hammer2_plain"
-CHECKS: Final = ("sequences", "threads", "tree", "induction", "contracts")
+CHECKS: Final = ("sequences", "threads", "tree", "induction", "contracts", "disks")
 """The packages beside this file that import the port, and so must be imported anew for a copy."""
 
 

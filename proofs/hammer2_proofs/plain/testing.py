@@ -1,4 +1,4 @@
-"""Test a copy of the plain port: its machine, the search of every order, the search of threads, and runs on a tree.
+"""Test a copy of the plain port: its machine, the searches of orders and of threads, and runs on a tree and on disks.
 
 Each piece imports the copy for itself, and is meant to run in a process of its own, as under ``results_of``.
 """
@@ -25,6 +25,7 @@ from hammer2_proofs.plain.copies import Unfit, how_to_run_on, importing, package
 from hammer2_proofs.support.broken_rule import BROKEN_RULE, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.isolation import Died, in_subprocess
+from hammer2_proofs.support.optional import missing
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.paths import EXAMPLES
 from hammer2_proofs.support.pieces import NotPassed
@@ -35,10 +36,12 @@ if TYPE_CHECKING:
 
 # ruff: noqa: PLC0415 - the checks must be imported inside ``importing``
 
-PARTS: Final = ("machine", "search", "threads", "tree")
-WITH_A_SEED: Final = ("machine", "tree")
+PARTS: Final = ("machine", "search", "threads", "tree", "disks")
+WITH_A_SEED: Final = ("machine", "tree", "disks")
 WITH_CALLERS: Final = ("threads", "tree")
 SHIPPED_CALLERS: Final = EXAMPLES / "repaired" / "callers.py"
+OF_THE_DISKS: Final = "fastcrc"
+NEEDS_THE_FULL_INSTALL: Final = f"the part disks needs {OF_THE_DISKS}, which the small install leaves out"
 SCENARIOS_IN_A_PIECE: Final = 50
 MAX_CPU_SECONDS = 15
 """Ends the process if the imports, or one schedule, loop where no exception can interrupt them."""
@@ -71,6 +74,13 @@ class Request(NamedTuple):
         return f"Reproduce with: {pasted(*words)}"
 
 
+def parts_of(request: Request) -> list[str]:
+    """Return the parts to run. The small install lacks the check codes of real disks. Raises ClickException."""
+    if request.only == "disks" and missing(OF_THE_DISKS):
+        raise click.ClickException(NEEDS_THE_FULL_INSTALL)
+    return [request.only] if request.only else [part for part in PARTS if part != "disks" or not missing(OF_THE_DISKS)]
+
+
 def pieces_of(request: Request) -> list[Callable[[], None]]:
     """Return the pieces in order. Each prints one line, or raises NotPassed.
 
@@ -79,7 +89,7 @@ def pieces_of(request: Request) -> list[Callable[[], None]]:
     if sys.flags.optimize:
         raise click.ClickException("PYTHONOPTIMIZE or -O removes the assertions that are tested; run this without it")
     pieces: list[Callable[[], None]] = []
-    for part in [request.only] if request.only else PARTS:
+    for part in parts_of(request):
         of_part = request._replace(only=part, callers=request.callers if part in WITH_CALLERS else None)
         try:
             count = in_subprocess(partial(_count_or_cause, of_part), MAX_CPU_SECONDS)
@@ -107,7 +117,11 @@ def _unfit(request: Request, error: BaseException) -> Unfit:
     """Name the last line of the user's files on the way to an error."""
     if isinstance(error, SyntaxError) and error.filename:
         return Unfit(from_here(error.filename), error.lineno or 1, f"SyntaxError: {error.msg}")
-    homes = {package_in(request.folder).absolute(), *_homes_of_callers(request)}
+    homes = {
+        package_in(request.folder).absolute(),
+        request.folder.absolute() / "real_disks",
+        *_homes_of_callers(request),
+    }
     frames = [frame for frame in traceback.extract_tb(error.__traceback__) if Path(frame.filename).parent in homes]
     file, line = (frames[-1].filename, frames[-1].lineno or 1) if frames else (str(request.folder), 1)
     return Unfit(from_here(file), line, f"{type(error).__name__}: {error}".partition("\n")[0])
@@ -164,9 +178,14 @@ def _checks(request: Request) -> Iterator[list[Callable[[], str]]]:
         from hammer2_proofs.plain.sequences.program import Broken
 
         try:
-            yield (
-                machine_checks(request.seed, request.deep) if request.only == "machine" else search_checks(request.deep)
-            )
+            if request.only == "disks":
+                from hammer2_proofs.plain.disks.checks import disk_checks
+
+                yield disk_checks(request.seed, request.deep)
+            elif request.only == "machine":
+                yield machine_checks(request.seed, request.deep)
+            else:
+                yield search_checks(request.deep)
         except Broken as broken:
             raise _failure(f"{broken}\n{how_to_run_on(request.folder)}", request) from None
 

@@ -91,8 +91,10 @@ def fuzz(  # noqa: PLR0913 - one for each option
         raise click.UsageError("--replay needs exactly one --machine, and no --json")
     if original_by_default and not (names or arguments):
         names = OF_THE_ORIGINAL
-    if sys.flags.optimize and "plain" in (names or MACHINES):
-        raise click.ClickException("PYTHONOPTIMIZE or -O removes the assertions of the machine plain; unset it")
+    if sys.flags.optimize and {"plain", "disks"} & {*(names or MACHINES)}:
+        raise click.ClickException(
+            "PYTHONOPTIMIZE or -O removes the assertions of the machines plain and disks; unset it"
+        )
     os.environ["ICONTRACT_SLOW"] = "1"  # the decorators read it when they are first imported
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # a shell starts background jobs so
         signal.signal(signal.SIGINT, signal.default_int_handler)

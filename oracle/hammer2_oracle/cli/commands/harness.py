@@ -67,7 +67,8 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
     For the 2015 code and its repairs, rust and c-operations drive a port's own operations, all or some, and its
     recovery. Both come with types and examples. c is for resolve alone, c-example is the tutorial's port of it, and
     c-cluster adds whole clusters. perl and python support resolve and clusters.
-    plain is an editable copy of the plain port, with its glue and its callers. DIRECTORY is created if it is missing.
+    plain is an editable copy of the plain port, with its glue, its callers and an example on image files.
+    DIRECTORY is created if it is missing.
     """
     if source and language != "c-operations":
         raise click.UsageError(f"--source does not apply to {language}; leave it out")
@@ -96,9 +97,12 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
 
 def _copy_the_plain_port(folder: Path) -> ExitStatus:
     homes = {PLAIN_PORT: folder / PLAIN_PORT.name, EXAMPLES / "repaired": folder}
+    homes[EXAMPLES / "repaired" / "real_disks"] = folder / "real_disks"
     sources = [file for home in homes for pattern in ("*.py", "README.md") for file in sorted(home.glob(pattern))]
     _write({homes[file.parent] / file.name: file.read_bytes() for file in sources})
-    click.echo(f"wrote {escaped(str(homes[PLAIN_PORT]))}, and its glue and callers beside it")
+    click.echo(
+        f"wrote {escaped(str(homes[PLAIN_PORT]))}, and beside it its glue, its callers and the example real_disks"
+    )
     start = folder.absolute() if str(folder).startswith("-") else folder
     click.echo(f"Prove it with: {pasted('prove', '--source', str(start))}")
     click.echo(f"Test it with: {pasted('test', str(start))}")

@@ -23,7 +23,9 @@ def _choices(_context: click.Context, _parameter: click.Parameter, text: str | N
 
 @click.command("test")
 @click.argument("folder", type=click.Path(exists=True, file_okay=False, path_type=Path))
-@click.option("--only", type=click.Choice(["machine", "search", "threads", "tree"]), help="Run only this part.")
+@click.option(
+    "--only", type=click.Choice(["machine", "search", "threads", "tree", "disks"]), help="Run only this part."
+)
 @click.option("--deep", is_flag=True, help="Add the long searches, and more random runs.")
 @seed_option()
 @click.option(
@@ -37,10 +39,17 @@ def test(**options: Any) -> ExitStatus:  # noqa: ANN401 - the fields of a Reques
     """Test the copy of the plain port that `harness plain` has written into FOLDER.
 
     This runs the state machine, the search of every order of its steps, the search of threads, and random runs on a
-    tree of directories. It stops at the first failure. It imports and runs the folder's modules, so give it only code
-    that you trust.
+    tree of directories and on real disks. It stops at the first failure. It imports and runs the folder's modules, so
+    give it only code that you trust.
     """
-    from hammer2_proofs.plain.testing import PARTS, WITH_A_SEED, WITH_CALLERS, Request, pieces_of
+    from hammer2_proofs.plain.testing import (
+        NEEDS_THE_FULL_INSTALL,
+        WITH_A_SEED,
+        WITH_CALLERS,
+        Request,
+        parts_of,
+        pieces_of,
+    )
 
     request = Request(**options)
     if request.schedule is not None and request.scenario is None:
@@ -62,5 +71,8 @@ def test(**options: Any) -> ExitStatus:  # noqa: ANN401 - the fields of a Reques
             lines.append(request.reproduction())
         click.echo("\n".join(map(escaped, lines)))
         return failure.status
-    click.echo(f"{escaped(str(request.folder))} passed: {request.only or ', '.join(PARTS)}")
+    parts = parts_of(request)
+    if request.only is None and "disks" not in parts:
+        click.echo(f"Not run: {NEEDS_THE_FULL_INSTALL}")
+    click.echo(f"{escaped(str(request.folder))} passed: {', '.join(parts)}")
     return ExitStatus.AGREE

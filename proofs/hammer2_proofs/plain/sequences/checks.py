@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from unittest.mock import patch
 
 import hypothesis
@@ -24,7 +24,6 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 RUNS: Final = 150
 SETTINGS: Final = settings(
     settings.get_profile("default"),
-    stateful_step_count=PlainMachine.rules_per_run,
     phases=[Phase.generate],
     database=None,
     deadline=None,
@@ -82,23 +81,30 @@ def run_machine(
     seed: int, runs: int, count: Callable[[], None] = lambda: None, machine: type[FileMachine] = PlainMachine
 ) -> str:
     """Run a machine, and call ``count`` after each run."""
+    draw_runs(machine, seed, runs, count)
+    return f"Tested by the machine: {runs:,} runs on one to eight nodes, with seed {seed}"
 
-    class Reporting(machine):  # type: ignore[valid-type, misc]  # mypy cannot follow a variable base
+
+def draw_runs(machine: Any, seed: int, runs: int, count: Callable[[], None] = lambda: None) -> None:
+    """Run a machine that takes each step by ``take``, and adds it to its ``program``. Raises Broken."""
+
+    class Reporting(machine):  # type: ignore[misc]  # mypy cannot follow a variable base
         def teardown(self) -> None:
+            super().teardown()
             count()
 
-        def take(self, name: str, *arguments: int, faults: Plan = ()) -> None:
+        def take(self, name: str, *arguments: object, faults: Plan = ()) -> None:
             try:
                 super().take(name, *arguments, faults=faults)
             except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
                 raise _Failed(broken_by(self.program, error)) from None
 
+    limits = settings(SETTINGS, max_examples=runs, stateful_step_count=machine.rules_per_run)
     try:
         with cpu_limit(STEP_SECONDS):
-            run_state_machine_as_test(hypothesis.seed(seed)(Reporting), settings=settings(SETTINGS, max_examples=runs))
+            run_state_machine_as_test(hypothesis.seed(seed)(Reporting), settings=limits)
     except _Failed as failed:
         raise failed.args[0] from None
-    return f"Tested by the machine: {runs:,} runs on one to eight nodes, with seed {seed}"
 
 
 def run_search(

@@ -183,7 +183,7 @@ class Step(NamedTuple):
     """The arguments of ``Run.take``."""
 
     name: str
-    arguments: tuple[int, ...] = ()
+    arguments: tuple[Any, ...] = ()
     faults: Plan = ()
 
     def __str__(self) -> str:
@@ -199,9 +199,13 @@ class Program(NamedTuple):
     start: tuple[Any, ...]
     steps: tuple[Step, ...]
 
+    def begin(self) -> Run:
+        """Return a new run."""
+        return Run(*self.start)
+
     def execute(self) -> tuple[Run, Exception | None]:
         """Take the steps that are possible. Return the last state, and the error that has ended the run."""
-        run = Run(*self.start)
+        run = self.begin()
         try:
             with cpu_limit(STEP_SECONDS):
                 for name, arguments, faults in self.steps:
@@ -248,6 +252,10 @@ class Program(NamedTuple):
         if "m" in fewer.lower():
             yield Program((fewer, *rest), tuple(steps))
 
+    def ending(self, run: Run) -> list[str]:
+        """Describe the last state."""
+        return [ENDING, *drawn(run.client)]
+
     def __str__(self) -> str:
         named = zip(("", "file_type=", "nmasters=", "places="), self.start, strict=False)
         start = f"run = Run({', '.join(f'{name}{value!r}' for name, value in named)})"
@@ -268,10 +276,10 @@ def broken_by(program: Program, error: Exception) -> Broken:
     if not fails(program):
         cause = "The port has state outside its arguments: this program has failed once, and now it does not."
         return Broken([rule_broken_by(error), cause, str(program), origin_of(error)], program)
-    program = shrink(program, Program.simpler, fails)
+    program = shrink(program, type(program).simpler, fails)
     run, last = program.execute()
-    lines = [rule_broken_by(last or error), str(program), ENDING]
-    return Broken([*lines, *drawn(run.client), origin_of(last or error)], program)
+    lines = [rule_broken_by(last or error), str(program), *program.ending(run)]
+    return Broken([*lines, origin_of(last or error)], program)
 
 
 def drawn(client: Client) -> Iterator[str]:
