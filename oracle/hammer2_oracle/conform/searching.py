@@ -6,30 +6,15 @@ shrinking.
 """
 
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any
 
 from hypothesis import HealthCheck, Phase, given, seed, settings
 from hypothesis import strategies as st
 from hypothesis.errors import Flaky
-from hypothesis.internal.conjecture.providers import AVAILABLE_PROVIDERS, HypothesisProvider
 
 from hammer2_oracle.conform.judging import GOOD, CaseResult, Judged
 from hammer2_oracle.conform.port.examination import GivenUp
-
-
-class SeedAlone(HypothesisProvider):
-    """A provider whose draws depend only on the seed.
-
-    Hypothesis's default mixes in constants from the loaded modules, and its search for novel inputs depends on memory
-    addresses. A custom backend disables the latter.
-    """
-
-    def _maybe_draw_constant(self, *_: object, **__: object) -> None:
-        """Draw no constants. The strategies list their own special values."""
-
-
-BACKEND: Final = "hammer2-cluster"
-AVAILABLE_PROVIDERS[BACKEND] = f"{__name__}.{SeedAlone.__name__}"
+from hammer2_proofs.support.backend import BACKEND
 
 
 class Found(Exception):

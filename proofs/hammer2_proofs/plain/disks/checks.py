@@ -11,6 +11,7 @@ from hammer2_proofs.plain.disks.machine import DisksMachine
 from hammer2_proofs.plain.disks.program import Program
 from hammer2_proofs.plain.sequences.checks import Check, draw_runs
 from hammer2_proofs.plain.sequences.program import Step, broken_by
+from hammer2_proofs.support.backend import BACKEND
 
 RUNS: Final = 25
 DEEP_PIECES: Final = 20
@@ -55,7 +56,7 @@ def disk_checks(seed: int, deep: bool) -> list[Check]:
 
 def run_machine(seed: int) -> str:
     """Raises Broken."""
-    draw_runs(DisksMachine, seed, RUNS)
+    draw_runs(DisksMachine, seed, RUNS, backend=BACKEND)
     return f"Tested on real disks: {RUNS} runs on one to five nodes, with seed {seed}"
 
 

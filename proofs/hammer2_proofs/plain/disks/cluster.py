@@ -22,7 +22,7 @@ class Cluster:
         self.drives: Final = [Drive(sizes[slot % len(sizes)] << 10, seed + slot) for slot in self.slots]
         self.rotten: set[int] = set()
         """The nodes that have got a bad sector, and no explicit resync since."""
-        self.erased: set[int] = set()
+        self.erased = set(self.slots)
         """The nodes that were formatted, and have not been unmarked since."""
         self._links: list[SteppedLink] = []
         self.files: Any = real_disks.files.Files(self._new_link, [ROLES[letter] for letter in roles], bytes(range(16)))
@@ -52,8 +52,7 @@ class Cluster:
 
     def working(self) -> set[int]:
         """Return the nodes that have no lasting fault, and have met none in this step."""
-        hung = [link.drive for link in self._links if link.waiting]
-        faulty = [not drive.has_power or drive.is_struck or drive in hung for drive in self.drives]
+        faulty = [not drive.has_power or drive.is_struck or drive.has_a_late_call for drive in self.drives]
         return {slot for slot in self.slots if not faulty[slot]} - self.rotten
 
     def may_damage(self, slot: int) -> bool:

@@ -7,8 +7,9 @@ from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.check_codes import matches
 from hammer2_cluster.storage.tree.freemap import RESERVED
 from hammer2_cluster.storage.tree.inode_data import TABLE_AT
-from hammer2_cluster.storage.tree.layout import UNIT_BYTES
+from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, UNIT_BYTES, header_offset
 from hammer2_cluster.storage.tree.volume import Volume, entries_in
+from hammer2_cluster.storage.tree.volume_header import VolumeHeader
 from hammer2_proofs.plain.disks.drives import Drive
 from hammer2_proofs.plain.disks.example import real_disks
 from hammer2_proofs.plain.disks.model import Path
@@ -50,6 +51,12 @@ class Contents:
         for key in sorted(stored.keys() | in_memory.keys()):
             child = in_memory.get(key)
             self._visit(stored[key] if child is None else child.entry(), child, siblings)
+
+
+def newest_generation(drive: Drive) -> int:
+    """Return that of the volume headers, as a read would find them."""
+    headers = [VolumeHeader.unpack(drive.block_at(header_offset(slot), HEADER_BYTES)) for slot in range(HEADER_COUNT)]
+    return max(header.generation for header in headers if header)
 
 
 def used_bytes(volume: Volume) -> int:

@@ -70,6 +70,7 @@ class Drive(Disk):
         self.bad: dict[int, bool] = {}
         """By offset: whether a read fails. Otherwise it has a flipped bit."""
         self.on_erasure: Callable[[], None] = lambda: None
+        self.has_a_late_call = False
         self._is_open = False
         self._front: Final = FaultyDevice(self, _Hanging())
         self._in_the_call: list[tuple[Mishap, Fault]] = []
@@ -96,6 +97,7 @@ class Drive(Disk):
         """Return the device. Raises BusyError, as an image file does."""
         if self._is_open:
             raise BusyError("in use")
+        assert not self.has_a_late_call, "a disk must not be opened again while a late write may still land"
         self._is_open = True
         return self._front
 
@@ -157,7 +159,7 @@ class SteppedLink(real_disks.link.Link):  # type: ignore[misc]  # it comes from 
             try:
                 real_disks.link.perform(job)
             except _Hung:
-                pass
+                self.drive.has_a_late_call = True
             else:
                 return
         self.waiting.append(job)
@@ -166,4 +168,5 @@ class SteppedLink(real_disks.link.Link):  # type: ignore[misc]  # it comes from 
     def land(self) -> None:
         """Let the call that hangs take effect."""
         while self.waiting:
+            self.drive.has_a_late_call = False
             real_disks.link.perform(self.waiting.pop(0))

@@ -145,17 +145,29 @@ class DisksMachine(RuleBasedStateMachine):
         """Store the changes."""
         self.take("flush", faults=faults)
 
-    @rule(faults=plans(*Mishap, chances=30))
+    @rule(faults=plans(*Mishap, chances=18))
     def heal(self, faults: Plan) -> None:
         """Resync the marked nodes."""
         self.take("heal", faults=faults)
 
-    @rule(node=PICKS, faults=plans(*Mishap, chances=24))
+    @rule(node=PICKS, entry=PICKS, directory=PICKS, blocks=BLOCKS, faults=plans(*Mishap, chances=18))
+    def fall_behind(self, node: int, entry: int, directory: int, blocks: int, faults: Plan) -> None:
+        """A node misses a move and two versions of a file. On a small disk, its copy then has no room."""
+        self.store("w", blocks)
+        self.take("flush")
+        self.take("revive", self.node(node))
+        self.take("move", self.path(entry), self.new_path(directory, "v"))
+        self.take("remove", "w", True)
+        self.take("flush")
+        self.store("w", blocks + 1)
+        self.take("heal", faults=faults)
+
+    @rule(node=PICKS, faults=plans(*Mishap, chances=12))
     def resync(self, node: int, faults: Plan) -> None:
         """Resync any node."""
         self.take("resync", self.node(node), faults=faults)
 
-    @rule(name=st.sampled_from(["restart", "cut_power"]), faults=plans(*Mishap, chances=24))
+    @rule(name=st.sampled_from(["restart", "cut_power"]), faults=plans(*Mishap, chances=18))
     def restart(self, name: str, faults: Plan) -> None:
         """Restart the client, and perhaps the disks."""
         self.take(name, faults=faults)
@@ -168,9 +180,30 @@ class DisksMachine(RuleBasedStateMachine):
     @rule(node=PICKS, block=PICKS, is_unreadable=st.booleans())
     def rot(self, node: int, block: int, is_unreadable: bool) -> None:
         """A sector of the tree or of the metadata goes bad."""
+        self.damage(node, block, is_unreadable)
+
+    @rule(node=PICKS, block=PICKS, is_unreadable=st.booleans(), faults=plans(*Mishap, chances=12))
+    def repair(self, node: int, block: int, is_unreadable: bool, faults: Plan) -> None:
+        """A sector goes bad on an unmarked node, which is then resynced."""
+        self.damage(node, block, is_unreadable)
+        self.take("resync", self.node(node), faults=faults)
+
+    def damage(self, node: int, block: int, is_unreadable: bool) -> None:
+        """Block 0 is the root, and the last ones are the metadata."""
         if contents := self.run.contents.get(self.node(node)):
             offsets = [*(entry.offset for entry in contents.blocks[:20]), *METADATA]
             self.take("rot", self.node(node), offsets[block % len(offsets)], is_unreadable)
+
+    @rule(node=PICKS, block=PICKS, is_unreadable=st.booleans(), name=st.sampled_from(["heal", "restart"]))
+    def break_the_newest(self, node: int, block: int, is_unreadable: bool, name: str) -> None:
+        """A flush reaches only one node, and a sector goes bad there or on the next node."""
+        self.store("x", 1)
+        others = {*self.run.cluster.slots} - {self.node(node)}
+        if block % 3 == 0:
+            self.damage(node + 1, -1 - block // 3 % len(METADATA), is_unreadable)
+        self.take("flush", faults=tuple((slot, Mishap.WRITE_FAILS.value, 1) for slot in sorted(others)))
+        self.damage(node, block // 3 * (block % 2), is_unreadable)
+        self.take(name)
 
     @rule(node=PICKS, before=plans(*Mishap, chances=15), after=plans(*Mishap, chances=24))
     def outage(self, node: int, before: Plan, after: Plan) -> None:

@@ -12,7 +12,7 @@ from hammer2_cluster.storage.tree.references import unaccounted
 from hammer2_plain import vote
 from hammer2_proofs.plain.disks import model
 from hammer2_proofs.plain.disks.cluster import Cluster
-from hammer2_proofs.plain.disks.contents import Contents, files_in, used_bytes
+from hammer2_proofs.plain.disks.contents import Contents, files_in, newest_generation, used_bytes
 from hammer2_proofs.plain.disks.drives import Crash, Mishap
 from hammer2_proofs.plain.disks.example import real_disks
 from hammer2_proofs.plain.disks.model import Tree
@@ -35,6 +35,7 @@ class Before(NamedTuple):
     tid: int
     room: int
     """That of the fullest unmarked node."""
+    is_flushed: bool
     is_cramped: bool
     """Some disk may lack the room for its own version beside another."""
 
@@ -53,6 +54,7 @@ class Run:
         """Those of the unmarked nodes."""
         self.struck: set[int] = set()
         """The nodes on which a fault has come, in the last step that was given any."""
+        self._epoch = 0
         self._hidden = 0
         self._most_bytes = 0
         self._leaky: set[int] = set()
@@ -100,7 +102,13 @@ class Run:
         volumes = [self.nodes.volumes[slot] for slot in unmarked]
         room = min((each.freemap.usable_bytes(MAX_RADIX) - each.promised for each in volumes), default=0)
         smallest = min(drive.size for drive in self.cluster.drives)
-        return Before(unmarked, self.nodes.pfs.tid, room, 2 * self._most_bytes + SPARE_BYTES > smallest)
+        return Before(
+            unmarked,
+            self.nodes.pfs.tid,
+            room,
+            not self.nodes.pfs.unflushed,
+            2 * self._most_bytes + SPARE_BYTES > smallest,
+        )
 
     def _observe(self, allowed: Sequence[Tree], rule: str) -> None:
         """Check the unmarked nodes, and take their tree as the next one."""
@@ -111,6 +119,9 @@ class Run:
         left = [*unaccounted((root.volume for root in roots.values()), [*roots.values()], ())]
         assert not left, f"a call must leave no lock and no reference\n{left[0]}"
         assert not any(root.volume.failed for root in roots.values()), "a node whose write has failed must be marked"
+        for slot, root in roots.items():
+            is_current = root.volume.header.generation == newest_generation(cluster.drives[slot])
+            assert is_current, "a node whose memory no longer fits its disk must be marked"
         self.contents = {slot: Contents(root, cluster.drives[slot]) for slot, root in roots.items()}
         if not unmarked:
             return
@@ -155,6 +166,7 @@ class Run:
         if number == errno.EIO:
             self._observe([self.tree, after], "a refused change must be whole or absent")
         elif number == errno.ENOSPC:
+            assert name != "remove" or not before.is_flushed, "a remove must find room after a flush"
             self._observe([self.tree], "a change that lacks room must be absent")
         else:
             assert result == expected, f"a call must answer as the model does\n{result!r:.60} is not {expected!r:.60}"
@@ -183,6 +195,9 @@ class Run:
         )
 
         has_mounted = is_restart or self.nodes.pfs.tid // EPOCH != before.tid // EPOCH
+        if has_mounted and self.nodes.pfs.tid:
+            assert self.nodes.pfs.tid // EPOCH > self._epoch, "no two mounts may win the same epoch"
+            self._epoch = self.nodes.pfs.tid // EPOCH
         if has_mounted:
             self._observe(self.may_return, "a mount must keep every successful flush")
             self._has_lost_changes |= self._unreported is not None and self.tree != tree

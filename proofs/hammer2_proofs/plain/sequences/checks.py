@@ -85,7 +85,9 @@ def run_machine(
     return f"Tested by the machine: {runs:,} runs on one to eight nodes, with seed {seed}"
 
 
-def draw_runs(machine: Any, seed: int, runs: int, count: Callable[[], None] = lambda: None) -> None:
+def draw_runs(
+    machine: Any, seed: int, runs: int, count: Callable[[], None] = lambda: None, backend: str = "hypothesis"
+) -> None:
     """Run a machine that takes each step by ``take``, and adds it to its ``program``. Raises Broken."""
 
     class Reporting(machine):  # type: ignore[misc]  # mypy cannot follow a variable base
@@ -99,7 +101,7 @@ def draw_runs(machine: Any, seed: int, runs: int, count: Callable[[], None] = la
             except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
                 raise _Failed(broken_by(self.program, error)) from None
 
-    limits = settings(SETTINGS, max_examples=runs, stateful_step_count=machine.rules_per_run)
+    limits = settings(SETTINGS, max_examples=runs, stateful_step_count=machine.rules_per_run, backend=backend)
     try:
         with cpu_limit(STEP_SECONDS):
             run_state_machine_as_test(hypothesis.seed(seed)(Reporting), settings=limits)

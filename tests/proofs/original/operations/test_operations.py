@@ -17,7 +17,6 @@ from hammer2_cluster.original import snapshot as snapshots
 from hammer2_cluster.original.contracts import Waiving
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_oracle.conform.searching import BACKEND
 from hammer2_oracle.operations.kind import KIND, STORED, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
@@ -31,6 +30,7 @@ from hammer2_proofs.original.operations.judge import LoggingRunner
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, cases, search
+from hammer2_proofs.support.backend import BACKEND
 from hammer2_spec.original.findings import FINDINGS
 from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, all_but
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve

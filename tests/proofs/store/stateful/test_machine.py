@@ -15,7 +15,6 @@ from hypothesis.stateful import run_state_machine_as_test
 
 import find_injected_bugs
 from hammer2_cluster.core import host
-from hammer2_oracle.conform.searching import BACKEND
 from hammer2_oracle.selfcheck.fuzz.failed_runs import failed_run
 from hammer2_proofs.store.stateful import __main__ as command
 from hammer2_proofs.store.stateful import scenarios
@@ -26,6 +25,7 @@ from hammer2_proofs.store.stateful.programs import Program, drawn
 from hammer2_proofs.store.stateful.scenarios import RULES
 from hammer2_proofs.store.stateful.simulator import scheduler, thresholds
 from hammer2_proofs.store.stateful.system import System
+from hammer2_proofs.support.backend import BACKEND
 from hammer2_proofs.support.promises import Violation
 from tests.support.paths import ROOT
 
