@@ -170,7 +170,7 @@ def test_a_search_that_tells_more_states_apart_finds_no_further_class(monkeypatc
 @long
 def test_the_tutorial_breaks_the_vote_and_loses_a_write(tmp_path):
     page = (ROOT / "docs/tutorial/first-steps.md").read_text()
-    breaking, refutation, failing, program = re.findall(r"(?s)```(?:sh|text|python)\n(.*?)```", page)
+    _, breaking, refutation, failing, program = re.findall(r"(?s)```(?:sh|text|python)\n(.*?)```", page)
     environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
 
     def run(*command, folder=tmp_path):

@@ -62,13 +62,22 @@ def test_all_links_resolve(document: Path) -> None:
         "docs/how-to/work-offline.md",
         "docs/reference/reference-cluster.md",
         "docs/reference/service.md",
-        "docs/tutorial/first-steps.md",
     ],
 )
 def test_python_examples_print_what_the_page_shows(page) -> None:
     results = doctest.testfile(str(ROOT / page), module_relative=False)
     assert results.attempted
     assert not results.failed
+
+
+@pytest.mark.slow
+def test_the_first_tutorial_runs_in_a_copy_of_the_port(tmp_path):
+    page = ROOT / "docs/tutorial/first-steps.md"
+    entering = re.findall(r"(?s)```sh\n(.*?)```", page.read_text())[0]
+    script = f"{entering}python -m doctest -o ELLIPSIS '{page}'"
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"}
+    subprocess.run(["/bin/sh", "-ec", script], cwd=tmp_path, env=environment, check=True)
+    assert (tmp_path / "mine/disks/0.img").exists()
 
 
 def test_a_broken_link_is_detected(tmp_path: Path) -> None:

@@ -166,7 +166,7 @@ def correct_machines(monkeypatch):
     ("options", "expected"),
     [
         ([], {*MACHINES}),
-        (["--original-by-default"], {"plain", "resolve", "operations", "interleavings"}),
+        (["--original-by-default"], {"plain", "disks", "resolve", "operations", "interleavings"}),
         (["--original-by-default", "--machine=cluster"], {"cluster"}),
     ],
 )
