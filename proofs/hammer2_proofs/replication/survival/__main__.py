@@ -9,6 +9,7 @@ fail, which shows that the proof is not vacuous. Each part returns a summary or 
 import sys
 import time
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from functools import partial
 
 import click
@@ -32,6 +33,7 @@ from hammer2_spec.vocabulary import MAXCLUSTER
 
 TIMEOUT = 60.0
 """CPU seconds for one query. The hardest takes about one."""
+RESTARTS = 3
 LINKS = (*((masters, CLIENTS, SLAVES) for masters in range(1, 6)), (3, CLIENTS + 1, SLAVES))
 DEEP_LINKS = (*((masters, CLIENTS, MAXCLUSTER - masters) for masters in (3, 6, 7, 8)),)
 """The numbers of masters, clients and slaves. The deep step has the clusters of HAMMER2's largest size."""
@@ -68,11 +70,21 @@ def require(obligation: smt.Obligation, explain: Callable[[], str] | None = None
         raise Failed(f"refuted: {result.name}", unexplained if explain else result.detail)
 
 
+def _search_with_restarts(obligation: smt.Obligation) -> smt.Result:
+    """z3 mostly finds a model within a second, but with an unlucky order of its search not within a minute."""
+    for seed in range(1, RESTARTS + 1):
+        seeded = replace(obligation, z3_options=(*obligation.z3_options, ("random_seed", seed)))
+        result = smt.discharge(seeded, "z3", TIMEOUT / 10)
+        if result.status is not smt.Status.UNDECIDED:
+            return result
+    return smt.discharge(obligation, "z3", TIMEOUT)
+
+
 def require_refutation(obligations: Iterable[smt.Obligation], otherwise: str) -> None:
     """Refute one of the obligations. Raises Failed, which is undecided if z3 gave up on any."""
     failure = Failed(otherwise)
     for obligation in obligations:
-        result = smt.discharge(obligation, "z3", TIMEOUT)
+        result = _search_with_restarts(obligation)
         if result.status is smt.Status.REFUTED:
             return
         if result.status is smt.Status.UNDECIDED:
