@@ -173,7 +173,7 @@ DUTIES = {
         a_block_that_is_written_behind_fails,
         (CHAINS, "if volume.failed and volume is self.volumes[volume.hmp]:", "if False:"),
     ),
-    "room is reserved": (all_disks_fill_up_together, (CHAINS, ">= needed + FOR_A_WRITE + FOR_DELETES", ">= 0")),
+    "room is reserved": (all_disks_fill_up_together, (CHAINS, "return left >= block", "return True or left >= block")),
     "tids stay equal": (
         an_entry_comes_and_goes_while_only_one_node_needs_a_block_for_it,
         ("hammer2_plain/topology.py", "begin_insertion(below, target, movable(source, target, cluster))", "True"),

@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 import threading
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -140,6 +141,79 @@ def test_a_disk_of_another_pfs_or_slot_is_never_written(files):
         assert not files.restart()
         files.close()
         assert Path("disks/0.img").read_bytes() == content
+
+
+def test_a_lower_count_of_masters_makes_no_quorum(files):
+    files.close()
+    settings = Path("disks/pfs.json")
+    settings.write_text(settings.read_text().replace('"masters":3', '"masters":1'))
+    with Images("disks") as fewer, pytest.raises(OSError, match="one of 3"):
+        fewer.get("d/a")
+
+
+def test_an_image_that_is_cut_off_stays_marked(files):
+    files.close()
+    os.truncate("disks/0.img", SIZE // 2)
+    assert not files.restart()
+    assert files.nodes.pfs.behind == {0}
+
+
+def test_only_a_rescue_goes_on_from_a_minority(files):
+    files.close()
+    Path("disks/0.img").unlink()
+    Path("disks/2.img").unlink()
+    assert not files.restart()
+    files.replace(0)
+    with pytest.raises(ValueError, match="blank"):
+        files.rescue(1)
+    files.replace(2)
+    assert not files.heal()
+    with pytest.raises(ValueError, match="must have files"):
+        files.rescue(0)
+    assert files.rescue(1)
+    assert files.get("d/a") == b"one"
+
+
+def test_small_files_use_the_gaps_of_a_full_disk(files):
+    names = []
+    with suppress(OSError):
+        while True:
+            files.put(f"{len(names)}", bytes(30_000))
+            names.append(f"{len(names)}")
+    for name in names[::2]:
+        files.remove(name)
+    files.flush()
+    for name in names[:8:2]:
+        files.put(name, b"x" * 30_000)
+    assert files.heal()
+
+
+def test_ctrl_c_is_passed_on_and_releases_the_images(files, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    files.put("b", b"")
+    with monkeypatch.context() as patch:
+        patch.setattr(real_disks.nodes.Nodes, "sync", interrupt)
+        patch.setattr(real_disks.nodes.Nodes, "promise", interrupt)
+        with pytest.raises(KeyboardInterrupt), files:
+            files.flush()
+        with pytest.raises(KeyboardInterrupt):
+            Images("disks")
+    with pytest.raises(ValueError, match="closed"):
+        files.heal()
+    assert files.restart()
+
+
+def test_a_refusal_names_the_bad_blocks_and_a_resync_repairs_them(files):
+    files.close()
+    for image in (Path("disks/0.img"), Path("disks/1.img")):
+        image.write_bytes(image.read_bytes().replace(bytes(32) + b"d" + bytes(255), bytes(32) + b"D" + bytes(255)))
+    files.restart()
+    with pytest.raises(OSError, match=r"node 1: .*check code"):
+        files.get("d/a")
+    assert files.resync(0)
+    assert files.get("d/a") == b"one"
 
 
 def test_nothing_that_exists_is_overwritten(files):

@@ -8,20 +8,20 @@ from typing import Any
 
 from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.original.objects import Blockref
-from hammer2_cluster.storage.device.device import MAX_BLOCK_BYTES, DeviceError, ReadError
+from hammer2_cluster.storage.device.device import MIN_BLOCK_BYTES, DeviceError, ReadError
 from hammer2_cluster.storage.tree import deletion, insertion, lookup, modification
 from hammer2_cluster.storage.tree.chain import StoredChain
-from hammer2_cluster.storage.tree.layout import MAX_RADIX
+from hammer2_cluster.storage.tree.layout import INDIRECT_RADIX
 from hammer2_cluster.storage.tree.volume import Volume, content_of
 from hammer2_plain import failures
 from hammer2_plain.structures import Cluster, Iocb, Pfs
-from hammer2_spec.vocabulary import Error, PfsType, Resolve
+from hammer2_spec.vocabulary import ChainFlag, Error, PfsType, Resolve
 
 # ruff: noqa: ANN401, ARG002, D102 - ``Below`` gives the arguments of these calls, and documents them
 
-FOR_A_WRITE = 2 * MAX_BLOCK_BYTES
-"""A new block, the indirect blocks that make room for its entry, and the other directory of a move."""
-FOR_DELETES = MAX_BLOCK_BYTES
+FOR_TABLES = 32 << 10
+"""The indirect blocks that make room for a new entry, and the other directory of a move."""
+FOR_DELETES = 64 << 10
 
 
 class Chains:
@@ -36,6 +36,8 @@ class Chains:
         """Why a node was last disconnected, unless it has been remounted since."""
         self.places: dict[Cluster, tuple[Cluster, int]] = {}
         """The directory and the key of each kept cluster."""
+        self.new_block_bytes = MIN_BLOCK_BYTES
+        """The size of the block that a caller is about to create. ``has_room`` gets no such argument."""
 
     def disconnect(self, slot: int, cause: Exception) -> int:
         """Mark a node, and let its memory neither read nor write again. Return an error."""
@@ -91,12 +93,14 @@ class Chains:
         return at_once(lookup.next_entry(parent, chain, key_next, key_end, flags))
 
     def has_room(self, chain: StoredChain, is_delete: bool) -> bool:
-        """The write follows at once, and the volume then reserves what its flush needs. Small gaps do not count."""
+        """The write follows at once, and the volume then reserves what its flush needs. A block needs one extent."""
         volume = chain.volume
-        needed = volume.promised + volume.cost_of_path(chain)
+        for_tables = volume.freemap.usable_bytes(max(INDIRECT_RADIX, volume.header.indirect_radix))
+        left = for_tables - volume.promised - volume.cost_of_path(chain)
         if is_delete:
-            return volume.freemap.usable_bytes(volume.header.indirect_radix) >= needed
-        return volume.freemap.usable_bytes(MAX_RADIX) >= needed + FOR_A_WRITE + FOR_DELETES
+            return left >= 0
+        block = max(self.new_block_bytes, 0 if chain.flags & ChainFlag.MODIFIED else chain.bytes)
+        return left >= block + FOR_TABLES + FOR_DELETES and volume.freemap.has_extents(block.bit_length() - 1, 1)
 
     def chain_create(
         self, parent: Any, child: Any, pmp: Any, key: int, keybits: int, type: int, bytes: int, flags: int
@@ -125,6 +129,7 @@ class Chains:
     def io_getblk(self, chain: StoredChain, iocb: Iocb) -> None:
         try:
             iocb.dio = bytes(chain.content or at_once(content_of(chain.volume, chain.entry())))
-        except ReadError:
+        except ReadError as error:
+            chain.volume.note_unreadable(chain.place, error)
             iocb.error = Error.IO
         iocb.callback(iocb)

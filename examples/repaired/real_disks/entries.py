@@ -102,7 +102,9 @@ class Entries:
 
     def _create(self, held: callers.Held, parent: Entry, key: int, keybits: int, type: int, bytes: int) -> Cluster:
         table = find_room(held, take_guard(held, parent.cluster, EXCLUSIVE), key)
+        self.below.new_block_bytes = bytes
         error, created = topology.create(self.below, table, None, key, keybits, type, bytes, 0)
+        self.below.new_block_bytes = MIN_BLOCK_BYTES
         check(error)
         return held.add(created)
 

@@ -42,12 +42,16 @@ class Files:
             tid = self.nodes.root_tid(slot)
             words = ["no tid" if tid == BLANK else "tid {}.{}".format(*divmod(tid, EPOCH))]
             words += ["marked"] if slot in self.nodes.pfs.behind else []
-            words += [str(self.nodes.causes[slot])] if slot in self.nodes.causes else []
+            if slot in self.nodes.causes:
+                words.append(str(self.nodes.causes[slot]))
+            elif slot in self.nodes.volumes and self.nodes.volumes[slot].unreadable:
+                words.append(f"a read has failed: {self.nodes.volumes[slot].unreadable}")
             lines.append(f"node {slot}: {', '.join(words)}")
         return "\n".join(lines)
 
     @contextmanager
     def _call(self) -> Iterator[Entries]:
+        self.check_open()
         try:
             with callers.Held(self.nodes) as kept:
                 yield Entries(kept)
@@ -59,9 +63,11 @@ class Files:
             raise OSError(errno.EIO, "; ".join(["No quorum has answered", *str(self).splitlines()])) from None
         except Mistake as mistake:
             raise OSError(*mistake.args) from None
-        except BaseException:  # Ctrl-C may have left a write on only some nodes, which no flush must store
+        except BaseException as error:  # Ctrl-C may have left a write on only some nodes, which no flush must store
             for slot in range(self.nodes.root.nchains):
                 self.nodes.disconnect(slot, DeviceError("a call was interrupted"))
+            if isinstance(error.__context__, KeyboardInterrupt):  # it has struck between a lock and its record
+                raise error.__context__ from None
             raise
 
     def get(self, path: str) -> bytes:
@@ -170,14 +176,40 @@ class Files:
         with self._call():
             return not failures.resync(self.nodes, self.nodes.pfs, slot)
 
+    def rescue(self, slot: int) -> bool:
+        """Go on from one disk after a majority is lost. It may lack the last flushes. The others must be blank.
+
+        This is the operator's decision, so ``heal`` never makes it. Return whether all nodes are unmarked then.
+        """
+        self.check_slot(slot)
+        slots = set(range(self.nodes.root.nchains))
+        if self.nodes.pfs.behind != slots:
+            raise ValueError("a node is still unmarked, so call heal")
+        with self._call():
+            tids = failures.read_roots(self.nodes, slots)
+        if len(tids) < len(slots) or tids[slot] == BLANK or {*tids.values()} - {BLANK, tids[slot]}:
+            raise ValueError(
+                "; ".join([f"node {slot} must have files, and all others be blank", *str(self).splitlines()])
+            )
+        with self._call():
+            for other in slots - {slot}:
+                self.nodes.copy(slot, other)
+        return self.heal()
+
     def restart(self) -> bool:
         """Forget all that is in memory, as in a crash, and ``heal``. The changes since the last flush may be lost."""
         self.nodes.close()
         self.nodes = self._new_nodes()
         return self.heal()
 
+    def check_open(self) -> None:
+        """Raise ValueError if the disks are released."""
+        if self.nodes.is_closed:
+            raise ValueError("the disks are closed; restart opens them again")
+
     def check_slot(self, slot: int) -> None:
         """Raise ValueError unless there is such a node."""
+        self.check_open()
         if type(slot) is not int or slot not in range(self.nodes.root.nchains):
             raise ValueError(f"the nodes are 0 to {self.nodes.root.nchains - 1}, not {slot!r}")
 

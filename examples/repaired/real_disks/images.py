@@ -3,6 +3,8 @@
 import errno
 import os
 import uuid
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Self
@@ -40,7 +42,16 @@ class Images(Files):
         except (msgspec.DecodeError, UnicodeError) as error:
             raise ValueError(f"{file}: {error}") from None
         self._attach(Path(folder), settings, deadline)
-        self.heal()
+        with self._closed_on_error():
+            self.heal()
+
+    @contextmanager
+    def _closed_on_error(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:  # the caller gets no object that it could close
+            self.nodes.close()
+            raise
 
     def _attach(self, folder: Path, settings: Settings, deadline: float) -> None:
         if not 0 < deadline <= 86400:
@@ -65,20 +76,18 @@ class Images(Files):
         images = cls.__new__(cls)
         images._attach(Path(folder), settings, deadline)  # noqa: SLF001 - there is nothing to open yet
         Path(folder).mkdir(PRIVATE_DIRECTORY)
-        for slot in range(masters):
-            images.replace(slot)
-        with Path(folder, SETTINGS).open("xb") as file:
-            file.write(msgspec.json.encode(settings))
-            file.flush()
-            sync_file(file.fileno())
-        sync_directory(Path(folder))
-        sync_directory(Path(folder).parent)
-        images.heal()
+        with images._closed_on_error():  # noqa: SLF001 - the same
+            for slot in range(masters):
+                images.replace(slot)
+            _write_settings(Path(folder), settings)
+            images.heal()
         return images
 
     def replace(self, slot: int) -> None:
         """Give a node a blank image, which ``heal`` then fills. Remove the old one first."""
         self.check_slot(slot)
+        if self._image(slot).exists():
+            raise FileExistsError(errno.EEXIST, "The image exists; remove it first", str(self._image(slot)))
         try:
             FileDevice.make(self._image(slot), self._size).close()
             sync_directory(self._folder)
@@ -89,7 +98,7 @@ class Images(Files):
     def close(self) -> None:
         """Flush, and release the images even if that fails."""
         try:
-            if self.nodes.pfs.unflushed or self.nodes.pfs.dropped:
+            if not self.nodes.is_closed and (self.nodes.pfs.unflushed or self.nodes.pfs.dropped):
                 self.flush()
         finally:
             self.nodes.close()
@@ -97,5 +106,19 @@ class Images(Files):
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, *_exception: object) -> None:
-        self.close()
+    def __exit__(self, _type: object, exception: BaseException | None, _traceback: object) -> None:
+        try:
+            self.close()
+        except OSError as error:
+            if exception is None:
+                raise
+            exception.add_note(f"The changes since the last flush are not stored: {error}")
+
+
+def _write_settings(folder: Path, settings: Settings) -> None:
+    with (folder / SETTINGS).open("xb") as file:
+        file.write(msgspec.json.encode(settings))
+        file.flush()
+        sync_file(file.fileno())
+    sync_directory(folder)
+    sync_directory(folder.parent)

@@ -36,6 +36,7 @@ class Nodes(Chains):
         self._links = [self._link_to(slot) for slot in range(len(roles))]
         self._root_tids = [BLANK] * len(roles)
         self._promises = [0] * len(roles)
+        self.is_closed = False
 
     def _link_to(self, slot: int) -> Link:
         link = self._new_link(slot)
@@ -44,6 +45,7 @@ class Nodes(Chains):
 
     def close(self) -> None:
         """Release the disks, without a flush."""
+        self.is_closed = True
         for slot, link in enumerate(self._links):
             self.disconnect(slot, DeviceError("it is closed"))
             link.close()
@@ -96,8 +98,13 @@ class Nodes(Chains):
             raise DeviceError(error) from None
         if errors and not any(headers):
             raise errors[0]
-        if any(header and (header.clid, header.slot) != (self._pfs_id, slot) for header in headers):
-            raise DeviceError("the disk belongs to another PFS or slot")
+        for header in filter(None, headers):
+            if (header.clid, header.slot) != (self._pfs_id, slot):
+                raise DeviceError("the disk belongs to another PFS or slot")
+            if header.nodes != len(self._links):  # a lower count would make a stale node a quorum
+                raise DeviceError(f"the disk is one of {header.nodes}, and not of {len(self._links)}")
+            if header.size > self._links[slot].size:
+                raise DeviceError(f"the disk is cut off: it had {header.size} bytes")
 
     def sync(self, slot: int, tid: int) -> int:
         root: Any = self.root.member(slot)
@@ -111,7 +118,8 @@ class Nodes(Chains):
     def copy(self, source: int, slot: int) -> int:
         try:
             self._copy(self.volumes[source], slot)
-        except BadSource:
+        except BadSource as error:
+            self.volumes[source].note_unreadable("in a copy", ReadError(error.__cause__))
             return Error.CHECK
         except (NoRoom, BadVolumeError, DeviceError) as error:
             return self.disconnect(slot, error)  # the last header may be stored all the same

@@ -53,7 +53,7 @@ def results_of[Piece, Result](
         return "", NotPassed(report, ExitStatus.UNDECIDED)
 
     outcomes = in_workers(partial(_with_output, check), pieces, None, lost, sampled)
-    with progress_display("pieces", len(pieces)) as update, closing(outcomes):
+    with progress_display("checking", len(pieces)) as update, closing(outcomes):
         for ended, (output, result) in enumerate(outcomes, start=1):
             print(output, end="", flush=True)
             if isinstance(result, NotPassed):

@@ -217,6 +217,15 @@ class DisksMachine(RuleBasedStateMachine):
             self.take("flush")
             self.take("revive", away)
 
+    @rule(node=PICKS, name=st.sampled_from(["heal", "restart"]))
+    def lose_a_disk(self, node: int, name: str) -> None:
+        """One node misses a flush, the next gets a blank disk, and a third is away during the mount."""
+        self.store("u", 1)
+        self.take("flush", faults=((self.node(node), Mishap.WRITE_FAILS.value, 1),))
+        self.take("replace", self.node(node + 1))
+        self.take("revive", self.node(node + 2))
+        self.take(name, faults=((self.node(node + 2), Mishap.READS_KEEP_FAILING.value, 1),))
+
     @rule(node=PICKS, chance=st.sampled_from(range(1, 13)), name=st.sampled_from(["heal", "restart"]))
     def hang(self, node: int, chance: int, name: str) -> None:
         """A call of a flush hangs. It lands after an attempt to heal that node, and after a newer flush."""
