@@ -78,17 +78,27 @@ def test_the_packages_have_no_check_that_can_be_switched_off():
     found = [
         f"{path.relative_to(ROOT)}:{line}"
         for path in SOURCES
-        if not {"hammer2_plain", "sequences", "threads"} & {*path.relative_to(ROOT).parts}
+        if not {"hammer2_plain", "sequences", "threads", "disks"} & {*path.relative_to(ROOT).parts}
+        and path.parent.parts[-2:] != ("plain", "contracts")
         for line in checks_that_can_be_switched_off(path.read_text())
     ]
     assert found == []
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", ["prove --source impl", "test impl", "fuzz --machine plain --kept /dev/null"])
+@pytest.mark.parametrize(
+    "command",
+    [
+        "hammer2_oracle prove --source impl",
+        "hammer2_oracle test impl",
+        "hammer2_oracle fuzz --machine plain --kept /dev/null",
+        "hammer2_oracle fuzz --machine disks --kept /dev/null",
+        "hammer2_proofs.plain.confirming",
+    ],
+)
 def test_the_checks_of_the_plain_port_are_plain_assertions_and_so_refuse_to_run(command, monkeypatch):
     monkeypatch.chdir(ROOT)
-    finished = optimized("1", "-m", "hammer2_oracle", *command.split())
+    finished = optimized("1", "-m", *command.split())
     assert (finished.returncode, finished.stderr.count("\n"), "PYTHONOPTIMIZE" in finished.stderr) == (2, 1, True)
 
 

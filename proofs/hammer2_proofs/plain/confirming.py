@@ -119,6 +119,9 @@ def gaps(findings: Sequence[Finding]) -> list[str]:
 @click.option("--deep", is_flag=True, help="Allow one more fault in the calls whose faults have a bound.")
 def main(folder: Path, deep: bool) -> None:
     """Exit with status 1 if a contract is refuted, and 3 if a function with a case is not confirmed."""
+    if sys.flags.optimize:
+        print("PYTHONOPTIMIZE or -O removes the contracts; run this command without it", file=sys.stderr)
+        sys.exit(ExitStatus.BAD_INPUT)
     findings: list[Finding] = []
     try:
         results = findings_for(folder, (*BEYOND_THE_THEOREM, *OTHER_MODULES), MASTERS, more_faults=int(deep))

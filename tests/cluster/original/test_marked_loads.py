@@ -54,7 +54,7 @@ class InThePort(Load):
         self.pfs = structures.Pfs([PfsType.MASTER] * 3, 3)
         items = [structures.Item(structures.Chain(structures.Blockref(), hmp=node)) for node in NODES]
         below = SimpleNamespace(adjreadcounter=lambda _: None, io_getblk=lambda _, iocb: self.start_read(iocb))
-        loading.load_async(below, structures.Cluster(self.pfs, nchains=3, array=items), self.deliver, None)
+        loading.load_async(below, structures.Cluster(self.pfs, refs=1, nchains=3, array=items), self.deliver, None)
 
 
 class InSequence(Load):

@@ -220,7 +220,8 @@ def snapshot(world: World) -> Steps:
     error = yield world, cluster, "name"
     assert world.pfs.behind == world.marked_at_the_start, "a snapshot must mark no node"
     assert not error or world.failed or not is_writable, "a snapshot must succeed if no master has a fault"
-    roots: list[Any] = [root for root in world.subjects_of("inode_create") if root.parent is not None]  # type: ignore[attr-defined]
+    created: list[Any] = [*world.subjects_of("inode_create")]
+    roots = [root for root in created if root.parent is not None]
     if error:
         assert all(root.parent.error for root in roots), "a failed snapshot must leave no root"
         return

@@ -2,6 +2,7 @@
 
 import errno
 import inspect
+import sys
 from collections.abc import Sequence
 from random import Random
 from typing import Any, Final, NamedTuple
@@ -46,6 +47,8 @@ class Run:
     def __init__(
         self, roles: str = "MMM", sizes: Sequence[int] = (1024,), block_bytes: int = 1024, seed: int = 0
     ) -> None:
+        if sys.flags.optimize:
+            raise RuntimeError("PYTHONOPTIMIZE or -O removes the assertions that are the rules")
         self.cluster: Final = Cluster(roles, sizes, block_bytes, seed)
         self.tree: Tree = {(): None}
         self.may_return: list[Tree] = [self.tree]

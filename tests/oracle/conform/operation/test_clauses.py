@@ -9,7 +9,6 @@ from random import Random
 
 import pytest
 
-from examples.repaired import port as glue
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation import _edges
 from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS, clauses
@@ -26,7 +25,6 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
 from hammer2_spec.original.breach import Holds
 from hammer2_spec.original.semantics import REPAIRED, SEED
 from tests.support.paths import ROOT
-from tests.support.port_kit import InProcess
 
 pytestmark = pytest.mark.slow
 
@@ -36,11 +34,6 @@ AT_AN_EDGE = read_bugs(Path(__file__).with_name("edge_bugs.toml"))
 CLAUSES = {clause.name: clause for operation in CALLS for clause in clauses_of(operation)}
 PAGE = (ROOT / clauses.PAGE).read_text()
 ANCHORS = {heading.lower().replace(" ", "-") for heading in re.findall(r"^#+ (.*)", PAGE, re.MULTILINE)}
-
-
-@pytest.fixture
-def port():
-    return InProcess(glue)
 
 
 @cache

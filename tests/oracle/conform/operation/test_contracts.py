@@ -7,7 +7,6 @@ from pathlib import Path
 import coverage
 import pytest
 
-from examples.repaired import port as glue
 from hammer2_oracle.conform.judging import CaseResult
 from hammer2_oracle.conform.operation.answers import answers
 from hammer2_oracle.conform.operation.by_contracts.checker import is_specified, judge_by_contracts, smallest
@@ -22,7 +21,6 @@ from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.marks import first_in_ci
-from tests.support.port_kit import InProcess
 
 pytestmark = pytest.mark.slow
 
@@ -30,11 +28,6 @@ REWRITES = read_bugs(Path(__file__).with_name("rewrites.toml"))
 HARMFUL = [name for name, rewrite in REWRITES.items() if rewrite.shows]
 HARMLESS = [name for name in REWRITES if name not in HARMFUL]
 DEFAULT = Plan()
-
-
-@pytest.fixture
-def port():
-    return InProcess(glue)
 
 
 @cache

@@ -57,7 +57,7 @@ BUGS = {
             f"note_write(pmp, took, touched); {NO_VOTE[0]}",
             "note_write(pmp, took, touched)",
         ),
-        Edit("hammer2_plain.topology:begin_insertion", "modify(below, cparent, 0)", "pass"),
+        Edit("hammer2_plain.topology:begin_insertion", "modify(below, cparent, 0, slots)", "0"),
         Edit("hammer2_plain.topology:is_damaged", "chain.error != 0", "False"),
         Edit("hammer2_plain.topology:create", "touched.remove(slot)", "pass"),
         Edit("hammer2_plain.topology:create", "chain.parent is None", "True"),

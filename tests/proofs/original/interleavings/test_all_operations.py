@@ -22,6 +22,7 @@ from hammer2_proofs.original.interleavings.__main__ import STANDARD, Explore, ma
 from hammer2_proofs.original.interleavings.cluster.followed import FOLLOWS
 from hammer2_proofs.original.interleavings.cluster.linked_subject import EQUALS
 from hammer2_proofs.original.interleavings.cluster.read_only import NO_ABSENCE, PREFERS, RETAINS
+from hammer2_proofs.original.interleavings.cluster.sweeps.ledger import NOT_ABSENT
 from hammer2_proofs.original.interleavings.cluster.trees.calls import EQUALS_THE_MODEL
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, check_short_runs
 from hammer2_proofs.original.interleavings.model.runner import OF_A_CLUSTER
@@ -227,6 +228,6 @@ def test_the_manual_lists_exactly_the_invariants_that_are_checked():
     checked = {invariants.HEALING, *(invariant.__name__ for group in groups for invariant in group)}
     for source in Path(invariants.__file__).parent.rglob("*.py"):
         checked.update(re.findall(r'violation\(\s*"(\w+)"', source.read_text()))
-    checked |= {EQUALS, EQUALS_THE_MODEL, FOLLOWS, NO_ABSENCE, PREFERS, RETAINS}
+    checked |= {EQUALS, EQUALS_THE_MODEL, FOLLOWS, NO_ABSENCE, NOT_ABSENT, PREFERS, RETAINS}
     manual = ROOT / "docs/explanation/interleavings.md"
     assert set(re.findall(r"^\| `(\w+)` \|", manual.read_text(), re.MULTILINE)) == checked

@@ -62,8 +62,8 @@ def counts_one_holder_too_many(holders, masters):
     return may_do_without(holders + 1, masters)
 
 
-def takes_a_reused_label_for_a_copy(root, other, is_copy=reclaim._is_copy):  # noqa: SLF001 - the rule that it weakens
-    return root.key == other.key or is_copy(root, other)
+def takes_a_reused_label_for_a_copy(root):
+    return root.key
 
 
 @pytest.mark.slow
@@ -71,7 +71,7 @@ def takes_a_reused_label_for_a_copy(root, other, is_copy=reclaim._is_copy):  # n
     ("owner", "name", "wrong"),
     [
         (reclaim, "may_do_without", counts_one_holder_too_many),
-        (reclaim, "_is_copy", takes_a_reused_label_for_a_copy),
+        (reclaim, "_version_of", takes_a_reused_label_for_a_copy),
         (Failures, "may_make_room", lambda *_: True),
     ],
     ids=["one holder too many", "a reused label", "two nodes at once"],
