@@ -7,6 +7,7 @@ from itertools import count
 
 import pytest
 
+from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
 from hammer2_proofs.plain.copies import importing
 from hammer2_proofs.plain.disks import Run
 from hammer2_proofs.plain.disks.example import real_disks
@@ -206,6 +207,17 @@ DUTIES = {
         (LINK, "self.start((self._close, closed))", "perform((self._close, closed))"),
     ),
 }
+
+
+def test_a_full_node_beside_a_damaged_one_waits_for_a_new_disk():
+    run = started(Run, "MMM", (1024,), 65536)
+    replace_a_large_file(run)
+    run.take("rot", 1, PROMISE_OFFSET, True)
+    run.take("restart")
+    assert run.cluster.unmarked() == {2}
+    run.take("replace", 1)
+    run.take("recover")
+    assert run.cluster.unmarked() == {0, 1, 2}
 
 
 @pytest.mark.parametrize("duty", DUTIES)

@@ -166,7 +166,7 @@ def without_a_fence(_nodes, _slot):
     return False
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_proof_fails_without_the_fence(monkeypatch):
     induction_for = Proof._induction_for  # noqa: SLF001 - no option removes a duty
 

@@ -27,7 +27,7 @@ IN_CI = {
     *("flush-reads-the-marks-once", "a-marked-node-votes", "a-read-moves-the-focus"),
     *("mount-corrects-the-count-of-masters", "mount-leaves-no-tid", "an-epoch-has-one-tid"),
     *("unlock-only-resets-the-count", "modify-only-sets-the-flag", "parent-keeps-a-reference"),
-    *("a-blank-disk-votes", "heal-mounts-once", "flush-hides-dropped-writes"),
+    "flush-hides-dropped-writes",
 }
 
 
@@ -58,9 +58,9 @@ def test_a_wrong_copy_is_refuted_by_a_program_that_the_port_passes(name, tmp_pat
 
 
 @pytest.mark.parametrize(
-    "name",  # a write takes five times as long as the other steps
+    "name",  # a write or an unlock takes five times as long as the other steps
     [
-        pytest.param(name, marks=pytest.mark.long) if edit["step"] == "write" else name
+        pytest.param(name, marks=pytest.mark.long) if edit["step"] in ("write", "unlock") else name
         for name, edit in MISREADABLE_COPIES.items()
     ],
 )
@@ -149,10 +149,7 @@ BEYOND_THE_BOUNDS = {name: edit for name, edit in WRONG_COPIES.items() if edit.g
 
 @pytest.mark.parametrize(
     "name",
-    [
-        name if name.startswith(("unlock", "an-ascent")) else pytest.param(name, marks=pytest.mark.long)
-        for name in BEYOND_THE_BOUNDS
-    ],
+    [name if name.startswith("unlock") else pytest.param(name, marks=pytest.mark.long) for name in BEYOND_THE_BOUNDS],
 )
 def test_a_mistake_beyond_the_default_bounds_is_refuted_by_a_test(name, tmp_path):
     proof = Proof(edited_copy(tmp_path, BEYOND_THE_BOUNDS[name]))

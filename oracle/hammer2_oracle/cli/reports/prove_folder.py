@@ -71,7 +71,7 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
                     status = proof.run_tests()
     except KeyboardInterrupt:
         raise KeyboardInterrupt(
-            f"proved for up to {proved_slots} slots" if proved_slots else "nothing is proved"
+            f"proved for up to {counted(proved_slots, 'slot')}" if proved_slots else "nothing is proved"
         ) from None
 
     restrictions = [Restriction(f"only up to {counted(most, 'slot')}", f"--slots {most}")] * (most < MAXCLUSTER)
@@ -133,8 +133,10 @@ def _stages(slots: int, nodes: int) -> Iterator[tuple[Stage, int]]:
     """Yield each stage with its bound. CrossHair begins with the modules in which the induction finds least."""
     few, masters = min(FEW_NODES, nodes), min(MASTERS, nodes)
     yield Stage.VOTES, min(FEW_SLOTS, slots)
+    yield Stage.INDUCTION, 1
     yield Stage.FIRST_CONTRACTS, masters
-    yield Stage.INDUCTION, few
+    if few > 1:
+        yield Stage.INDUCTION, few
     yield Stage.OTHER_CONTRACTS, masters
     if slots > FEW_SLOTS:
         yield Stage.VOTES, slots
@@ -151,7 +153,7 @@ def _run_stage(proof: Proof, stage: Stage, size: int, announce: Callable[[str], 
             return proof.run_contracts(BEYOND_THE_THEOREM, size)
         case Stage.OTHER_CONTRACTS:
             return proof.run_contracts(OTHER_MODULES, size)
-    sizes = range(1, size + 1) if size <= FEW_NODES else [size, *range(FEW_NODES + 1, size)]
+    sizes = range(min(2, size), size + 1) if size <= FEW_NODES else [size, *range(FEW_NODES + 1, size)]
     return proof.run_induction(cases_for(sizes), announce)
 
 

@@ -269,6 +269,8 @@ class Run:
             return  # the client has erased one disk, while another had a bad sector
         for _ in range(2):  # a full disk can be erased only after the others are a quorum
             self.take("heal")
+        if not cluster.is_quorum(cluster.unmarked()) and cluster.rotten | cluster.erased and self._before().is_cramped:
+            return  # one node is damaged and another may be too full, and neither can be erased without a quorum
         assert cluster.is_quorum(cluster.unmarked()), "a quorum must heal once the faults stop"
         if len({drive.size for drive in cluster.drives}) == 1:
             assert len(cluster.unmarked()) == len(cluster.slots), "disks of one size must all heal once the faults stop"

@@ -20,6 +20,7 @@ from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume_header import generations
 from tests.support.crash_kit import THOROUGH, SharedJournal, checked, connected, files_of
 from tests.support.journal import JournalingDevice, all_losses, cut
+from tests.support.marks import first_in_ci
 from tests.support.store_kit import SIZE, Files, make, memory, problems, reopen
 
 SUBSETS_UP_TO = 6 if THOROUGH else 4
@@ -126,7 +127,7 @@ def test_blocks_are_synced_before_their_header_is_written(tmp_path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [2, 3])
+@pytest.mark.parametrize("nodes", first_in_ci(2, 3))
 def test_crash_of_all_nodes_leaves_the_old_version_or_the_new_one_on_a_majority(tmp_path, nodes: int) -> None:
     journal, chance, files = SharedJournal(created(tmp_path, nodes)), random.Random(nodes), Files()
     flushed: list[tuple[int, Files]] = [(0, {})]
