@@ -12,6 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
+from hammer2_proofs.plain import testing
 from hammer2_proofs.plain.threads import schedules
 from tests.support.port_kit import replace_once
 
@@ -102,6 +103,27 @@ def test_neither_the_name_nor_the_environment_matters(copy, tmp_path, name):
     assert "ZeroDivisionError" in failed.stdout
     assert replay(failed).stdout == failed.stdout
     assert "\x1b" not in passed.stdout + passed.stderr + failed.stdout + failed.stderr
+
+
+def test_the_part_on_disks_runs_the_example_of_the_copy(copy):
+    replace_once(copy / "real_disks/files.py", "[: file.inode.size]", "")
+    before = files_below(copy)
+    failed = run(copy, "--only=disks", PYTHONDONTWRITEBYTECODE="")
+    assert (failed.returncode, "answer as the model does" in failed.stdout, files_below(copy)) == (1, True, before)
+    program = "\n".join(line for line in failed.stdout.splitlines() if line.startswith(("from ", "run")))
+    for path, status in ((copy, 1), ("", 0)):
+        environment = os.environ | {"PYTHONPATH": str(path)}
+        done = subprocess.run([sys.executable, "-Bc", program], env=environment, capture_output=True, check=False)
+        assert done.returncode == status
+
+
+def test_the_small_install_names_the_part_that_it_leaves_out(copy, monkeypatch):
+    monkeypatch.setattr(testing, "missing", lambda *packages: [*packages])
+    monkeypatch.setattr(testing, "pieces_of", lambda request: [list for _ in testing.parts_of(request)])
+    done = CliRunner().invoke(main, ["test", str(copy)])
+    *_, omission, verdict = done.stdout.splitlines()
+    assert (done.exit_code, "fastcrc" in omission, "disks" in verdict) == (0, True, False)
+    assert CliRunner().invoke(main, ["test", str(copy), "--only=disks"]).exit_code == 2
 
 
 def callers_with(body):
