@@ -28,6 +28,8 @@ from network import HOST, Network
 MEMBERS = 3
 REQUEST_SECONDS = 0.5
 RESYNC_SECONDS = 8
+START_ATTEMPTS = 6
+"""On a busy disk, the first start can take longer than a resync may."""
 REMOVE_ON_EXIT = ("/bin/sh", "-c", 'read -r _; sleep 1; rm -rf "$0"')
 """Removes a directory when its input closes, which also works if the oracle kills the adapter."""
 
@@ -62,10 +64,14 @@ class Etcd:
             raise NotImplementedError(f"the adapter runs exactly {MEMBERS} masters")
         self._scenario += 1
         self.heal()
-        for node in range(MEMBERS):
-            self.reconnect(node)
-        self.resync()
-        return self
+        for _ in range(START_ATTEMPTS):
+            for node in range(MEMBERS):
+                if node in self._running and self._running[node].poll() is not None:
+                    self.crash(node)  # it has ended by itself, as when a connection has held its port for a moment
+                self.reconnect(node)
+            if "behind" not in self.status():
+                return self
+        raise RuntimeError(f"etcd has not started within {START_ATTEMPTS * RESYNC_SECONDS} seconds")
 
     def put(self, name: str, content: str, client: int = 0) -> None:
         """Store a value."""
