@@ -3,7 +3,7 @@
 icontract checks them at each call, z3 proves them wherever the theorem reaches, and CrossHair confirms others.
 A ``snapshot`` keeps a value from before the call, which a sentence reads as ``OLD``. You need not translate this file.
 
-They speak of clusters and marks, and never of a chain's counts, which other threads change too. Those follow from one
+They describe clusters and marks, and never a chain's counts, which other threads change too. Those follow from one
 rule: each reference to a cluster holds one on each member, and a locked cluster holds each member's lock.
 Any node may disconnect during a call, so no sentence says that a node stays unmarked.
 """

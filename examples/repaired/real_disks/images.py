@@ -76,7 +76,7 @@ class Images(Files):
         images = cls.__new__(cls)
         images._attach(Path(folder), settings, deadline)  # noqa: SLF001 - there is nothing to open yet
         Path(folder).mkdir(PRIVATE_DIRECTORY)
-        with images._closed_on_error():  # noqa: SLF001 - the same
+        with images._closed_on_error():  # noqa: SLF001 - this is a constructor of the class
             for slot in range(masters):
                 images.replace(slot)
             _write_settings(Path(folder), settings)

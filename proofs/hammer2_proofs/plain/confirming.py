@@ -17,7 +17,7 @@ import icontract
 from hammer2_cluster.core.program import from_here
 from hammer2_proofs.plain.copies import PACKAGE
 from hammer2_proofs.plain.finding import Finding, Verdict
-from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.plain.folder import Port, postconditions_of
 from hammer2_proofs.plain.sequences.steps import OPERATIONS
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.paths import PLAIN_PORT
@@ -90,7 +90,7 @@ def _with_contracts(module: str) -> list[str]:
         for name, each in members.items()
         if inspect.isfunction(each) and each.__module__ == f"{PACKAGE}.{module}"
     }
-    return [f"{module}.{name}" for name, function in own.items() if getattr(function, "__postconditions__", None)]
+    return [f"{module}.{name}" for name, function in own.items() if postconditions_of(function)]
 
 
 def summary(findings: Sequence[Finding], masters: int) -> str:

@@ -3,7 +3,6 @@
 Each piece imports the copy for itself, and is meant to run in a process of its own, as under ``results_of``.
 """
 
-import inspect
 import os
 import signal
 import sys
@@ -214,12 +213,12 @@ def _checks_of_the_tree(request: Request) -> Iterator[list[Callable[[], str]]]:
 @contextmanager
 def _callers(request: Request, functions: set[str]) -> Iterator[ModuleType]:
     """Yield the callers under test, which must have these functions."""
-    from hammer2_plain import vote
+    from hammer2_proofs.plain.sequences.program import without_the_contracts_of_the_vote
 
     homes = _homes_of_callers(request)
     file = request.callers or next(home / "callers.py" for home in homes if (home / "callers.py").is_file())
     with (
-        patch.object(vote, "decide", inspect.unwrap(vote.decide)),  # its contracts are proved, and slow
+        without_the_contracts_of_the_vote(),
         patch.object(sys, "path", [*map(str, homes), *sys.path]),
         patch.object(sys, "dont_write_bytecode", new=True),
         patch("time.sleep", _refuse_to_sleep),

@@ -1,16 +1,13 @@
 """The steps on real disks, and the rules that each must keep. The assertions are those rules."""
 
 import errno
-import inspect
 import sys
 from collections.abc import Sequence
 from random import Random
 from typing import Any, Final, NamedTuple
-from unittest.mock import patch
 
 from hammer2_cluster.storage.tree.layout import MAX_RADIX, UNIT_BYTES
 from hammer2_cluster.storage.tree.references import unaccounted
-from hammer2_plain import vote
 from hammer2_proofs.plain.disks import model
 from hammer2_proofs.plain.disks.cluster import Cluster
 from hammer2_proofs.plain.disks.contents import Contents, files_in, newest_generation, used_bytes
@@ -18,7 +15,7 @@ from hammer2_proofs.plain.disks.drives import Crash, Mishap
 from hammer2_proofs.plain.disks.example import real_disks
 from hammer2_proofs.plain.disks.model import Tree
 from hammer2_proofs.plain.sequences.media import EPOCH
-from hammer2_proofs.plain.sequences.program import Plan
+from hammer2_proofs.plain.sequences.program import Plan, without_the_contracts_of_the_vote
 from hammer2_proofs.support.cpu_timer import restart_cpu_limit
 
 ON_PATHS: Final = ("get", "list", "mkdir", "put", "remove", "move")
@@ -61,8 +58,8 @@ class Run:
         self._hidden = 0
         self._most_bytes = 0
         self._leaky: set[int] = set()
-        self._unreported: Tree | None = None
-        """The tree after the last accepted change whose fate no flush has told."""
+        self._has_unreported_changes = False
+        """A change was accepted, and no flush has reported its result yet."""
         self._has_lost_changes = False
 
     @property
@@ -87,7 +84,7 @@ class Run:
             drive.plan((Mishap(kind), chance) for node, kind, chance in faults if node == slot)
         volumes, crash = [*self.nodes.volumes.values()], None
         try:
-            with patch.object(vote, "decide", inspect.unwrap(vote.decide)):  # its contracts are proved, and slow
+            with without_the_contracts_of_the_vote():
                 (self._use_paths if name in ON_PATHS else self._store)(self._before(), name, *arguments)
         except Crash as stopped:
             crash = stopped.args[0]
@@ -173,8 +170,7 @@ class Run:
             self._observe([self.tree], "a change that lacks room must be absent")
         else:
             assert result == expected, f"a call must answer as the model does\n{result!r:.60} is not {expected!r:.60}"
-            if after != self.tree:
-                self._unreported = after
+            self._has_unreported_changes |= after != self.tree
             self._observe([after], "every unmarked node must hold the model")
             self.tree = after
         if number != errno.EINVAL:  # the root is refused before any node is asked
@@ -190,7 +186,7 @@ class Run:
         if name == "cut_power":
             cluster.cut_power()
         if is_restart:
-            self._unreported, self._has_lost_changes = None, False
+            self._has_unreported_changes = self._has_lost_changes = False
         result = (
             self._flush(before)
             if name == "flush"
@@ -203,7 +199,7 @@ class Run:
             self._epoch = self.nodes.pfs.tid // EPOCH
         if has_mounted:
             self._observe(self.may_return, "a mount must keep every successful flush")
-            self._has_lost_changes |= self._unreported is not None and self.tree != tree
+            self._has_lost_changes |= self._has_unreported_changes and self.tree != tree
         else:
             self._observe([tree], "only a mount may change the content")
         if (has_mounted or self.nodes.pfs.tid != before.tid) and cluster.is_quorum(cluster.unmarked()):
@@ -215,13 +211,13 @@ class Run:
         elif name == "resync" and result:
             self._check_repair(arguments[0])
         elif name not in ("flush", "resync"):
-            self._check_healing(before, result, may_drop_changes=is_restart or self.tree == tree)
+            self._check_healing(before, result, has_dropped_changes=not is_restart and self.tree != tree)
 
     def _flush(self, before: Before) -> bool:
         try:
             self.cluster.files.flush()
         except real_disks.WritesLost:
-            self._unreported, self._has_lost_changes = None, False
+            self._has_unreported_changes = self._has_lost_changes = False
             return False
         except OSError as error:
             if error.errno != errno.EIO:
@@ -229,7 +225,7 @@ class Run:
             self._check_service(before, errno.EIO)
             return False
         assert not self._has_lost_changes, "a flush must not succeed for a change that a mount has dropped"
-        self._unreported = None
+        self._has_unreported_changes = False
         self._check_service(before, 0)
         return True
 
@@ -245,18 +241,20 @@ class Run:
         self.cluster.rotten.discard(slot)
         self._leaky.discard(slot)
 
-    def _check_healing(self, before: Before, is_healed: bool, may_drop_changes: bool) -> None:
+    def _check_healing(self, before: Before, is_healed: bool, has_dropped_changes: bool) -> None:
         cluster = self.cluster
         working, everyone = cluster.working(), {*cluster.slots}
         assert is_healed == (cluster.unmarked() == everyone), "heal must succeed exactly if it leaves no node marked"
         if cluster.is_quorum(before.unmarked & working):
-            assert may_drop_changes, "heal must drop no change while a quorum works"
+            assert not has_dropped_changes, "heal must drop no change while a quorum works"
         if before.is_cramped or not cluster.is_quorum(working - cluster.erased):
             return
         assert cluster.is_quorum(cluster.unmarked()), "heal must restore a quorum if a majority works and has its disks"
         if working == everyone:
             assert is_healed, "heal must unmark all nodes if they all work"
-            assert may_drop_changes or not before.unmarked & cluster.masters, "heal must drop no change needlessly"
+            assert not (has_dropped_changes and before.unmarked & cluster.masters), (
+                "heal must drop no change needlessly"
+            )
 
     def _recover(self) -> None:
         """The faults stop, except for the bad sectors. Then all must heal, and all files must survive a power cut."""

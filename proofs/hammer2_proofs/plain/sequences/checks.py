@@ -1,21 +1,23 @@
 """The runs of the machine and of the search that `hammer2-cluster test` and `make verify` make."""
 
-import inspect
 import time
 from collections.abc import Callable
-from contextlib import AbstractContextManager
 from functools import partial
 from typing import Any, Final, NamedTuple
-from unittest.mock import patch
 
 import hypothesis
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from hammer2_plain import vote
 from hammer2_proofs.plain.sequences import sweep
 from hammer2_proofs.plain.sequences.machine import FileMachine, PlainMachine
-from hammer2_proofs.plain.sequences.program import ROLES, STEP_SECONDS, Plan, broken_by
+from hammer2_proofs.plain.sequences.program import (
+    ROLES,
+    STEP_SECONDS,
+    Plan,
+    broken_by,
+    without_the_contracts_of_the_vote,
+)
 from hammer2_proofs.plain.sequences.search import Bound, DirectorySearch, Search
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.words import counted
@@ -132,21 +134,16 @@ def search_directories(clusters: tuple[str, ...], bound: Bound) -> str:
 def sweep_healing(clusters: tuple[str, ...]) -> str:
     """Run the programs of sweep.py."""
     programs = [program for roles in clusters for program in sweep.programs(roles)]
-    with _without_the_contracts_of_the_vote():
+    with without_the_contracts_of_the_vote():
         for program in programs:
             if error := program.execute()[1]:
                 raise broken_by(program, error)
     return f"Swept heal with lasting faults: {len(programs):,} runs on {', '.join(clusters)}"
 
 
-def _without_the_contracts_of_the_vote() -> AbstractContextManager[object]:
-    """They are proved, and would take most of the time."""
-    return patch.object(vote, "decide", inspect.unwrap(vote.decide))
-
-
 def _explored(searches: dict[str, Search], count: Callable[[], None]) -> str:
     started, counts = time.process_time(), []
-    with _without_the_contracts_of_the_vote(), cpu_limit(STEP_SECONDS):
+    with without_the_contracts_of_the_vote(), cpu_limit(STEP_SECONDS):
         for roles, search in searches.items():
             states = 0
             for _ in search.states():

@@ -1,10 +1,14 @@
 """Programs: steps of the theorem with planned faults. The machine, the search and z3 all report a failure as one."""
 
+import inspect
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager
 from itertools import combinations, product
 from typing import Any, Final, NamedTuple
+from unittest.mock import patch
 
+from hammer2_plain import vote
 from hammer2_proofs.plain.blame import origin_of, refuse_a_lacking_call
 from hammer2_proofs.plain.sequences import directory
 from hammer2_proofs.plain.sequences.faults import Fault
@@ -261,6 +265,11 @@ class Program(NamedTuple):
         start = f"run = Run({', '.join(f'{name}{value!r}' for name, value in named)})"
         legend = [LEGEND] if any(step.faults for step in self.steps) else []
         return "\n".join([f"from {__package__} import Run", start, *map(str, self.steps), *legend])
+
+
+def without_the_contracts_of_the_vote() -> AbstractContextManager[object]:
+    """They are proved, and would take most of the time."""
+    return patch.object(vote, "decide", inspect.unwrap(vote.decide))
 
 
 def broken_by(program: Program, error: Exception) -> Broken:
