@@ -14,17 +14,19 @@ import sys
 from pathlib import Path
 from typing import cast
 
+sys.path.insert(0, str(Path(__file__).resolve().parent))
+import port  # noqa: F401 - it finds the harness, and refuses another copy of the port than the one beside it
+
+# isort: split
+from hammer2_conform import Refused, Unknown, serve
+
 import hammer2_cluster
-import hammer2_oracle
 from hammer2_plain import accessors, failures, healing, locking, lookups, writes
 from hammer2_plain.structures import Below, Cluster, Pfs
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.media import ROOT, Disk, Entry, Place
 from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_spec.vocabulary import INODE_BYTES, PfsType
-
-sys.path.append(str(Path(hammer2_oracle.__file__).with_name("harnesses")))
-from hammer2_conform import Refused, Unknown, serve
 
 GAPS = ("no-partition", "no-message-fault", "no-crash-in-call")
 """What ``check_implementation`` cannot try without ``use_faults``."""

@@ -167,7 +167,7 @@ class Match:
         outvoted = [i for i in found if i not in winners]
         for i in outvoted:
             self._found[i] = None
-        return outvoted + self.unread
+        return sorted(outvoted + self.unread) if self._on.semantics.replaced_focus else outvoted + self.unread
 
     def _found_there(self) -> dict[int, Element | None]:
         """Return the answers that count. When repaired, a node that disconnected after answering has no vote."""

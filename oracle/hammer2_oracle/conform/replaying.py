@@ -141,8 +141,7 @@ def _replay_divergence(
     divergence: AnyDivergence, examination: Examination
 ) -> tuple[ReplayOutcome, AnyJudgement | None, str]:
     if isinstance(divergence, RecoveryDivergence):
-        port = examination.introduction
-        offered = [*port.parts, *(port.implemented if "operations" in port.parts else ())]
+        offered = examination.introduction.offered
         if missing := [name for name in ("recovery", *divergence.operations) if name not in offered]:
             return ReplayOutcome.OPEN, None, f"it does not implement {', '.join(missing)}"
     judgement: AnyJudgement | None = None

@@ -280,6 +280,12 @@ hammer2_chain_t *hammer2_chain_next(hammer2_chain_t **parent, hammer2_chain_t *c
 
 /* ---- Changes */
 
+int hammer2_chain_has_room(hammer2_chain_t *chain, int is_delete) {
+    h2o_begin_call_on("has_room", chain);
+    h2o_print_bool("is_delete", is_delete);
+    return h2o_int(h2o_get(h2o_end_call(), "ret"));
+}
+
 int hammer2_chain_create(hammer2_trans_t *trans, hammer2_chain_t **parent, hammer2_chain_t **chain, hammer2_pfs_t *pmp,
                          hammer2_key_t key, int keybits, int type, size_t bytes, int flags) {
     h2o_check_transaction(__func__, trans);

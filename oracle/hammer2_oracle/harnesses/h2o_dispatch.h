@@ -132,20 +132,19 @@ static inline void h2o_perform_create(void) {
 }
 #endif
 
-#if H2O_HAS(H2O_RENAME)
-static inline void h2o_perform_rename(void) {
+#if H2O_HAS(H2O_RENAME) || defined(H2O_WITH_MOVE)
+static inline hammer2_blockref_t *h2o_key_argument(void) {
     const struct h2o_json *new_key = h2o_get(h2o_arguments, "bref");
-    hammer2_blockref_t *bref = NULL;
 
-    if (!h2o_is_null(new_key)) {
-        bref = h2o_allocate(sizeof *bref);
-        memset(bref, H2O_GARBAGE, sizeof *bref);
-        bref->key = h2o_unsigned(h2o_get(new_key, "key"));
-        bref->keybits = (uint8_t)h2o_int(h2o_get(new_key, "keybits"));
-        H2O_PROTECT("the blockref with the new key", *bref);
-    }
-    H2O_CALL_VOID(hammer2_cluster_rename(&h2o_transaction, bref, h2o_cluster_argument("cparent"),
-                                         h2o_cluster_argument("cluster"), h2o_int_argument("flags")));
+    if (h2o_is_null(new_key))
+        return NULL;
+    hammer2_blockref_t *bref = h2o_allocate(sizeof *bref);
+
+    memset(bref, H2O_GARBAGE, sizeof *bref);
+    bref->key = h2o_unsigned(h2o_get(new_key, "key"));
+    bref->keybits = (uint8_t)h2o_int(h2o_get(new_key, "keybits"));
+    H2O_PROTECT("the blockref with the new key", *bref);
+    return bref;
 }
 #endif
 
@@ -360,7 +359,15 @@ static inline void h2o_perform(unsigned long long operation) {
 #endif
 #if H2O_HAS(H2O_RENAME)
     case H2O_RENAME:
-        h2o_perform_rename();
+        H2O_CALL_VOID(hammer2_cluster_rename(&h2o_transaction, h2o_key_argument(), h2o_cluster_argument("cparent"),
+                                             h2o_cluster_argument("cluster"), h2o_int_argument("flags")));
+        break;
+#endif
+#ifdef H2O_WITH_MOVE
+    case H2O_MOVE_REQUEST:
+        h2o_return_number(hammer2_cluster_move(&h2o_transaction, h2o_key_argument(), h2o_cluster_argument("source"),
+                                               h2o_cluster_argument("target"), h2o_cluster_argument("cluster"),
+                                               h2o_int_argument("flags")));
         break;
 #endif
 #if H2O_HAS(H2O_DELETE)

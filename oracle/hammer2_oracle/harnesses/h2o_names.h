@@ -42,6 +42,7 @@
 #define H2O_WDATA (1ULL << 31)
 #define H2O_LOAD_ASYNC (1ULL << 32)
 #define H2O_ALL ((1ULL << 33) - 1)
+#define H2O_MOVE_REQUEST (1ULL << 33) /* the original has no move, so H2O_WITH_MOVE selects it */
 
 #ifndef H2O_OPERATIONS
 #define H2O_OPERATIONS H2O_ALL
@@ -95,6 +96,12 @@ static const struct h2o_operation h2o_operations[] = {
 
 /* Return one of the port's operations, or NULL. */
 static inline const struct h2o_operation *h2o_operation_named(const char *name) {
+#ifdef H2O_WITH_MOVE
+    static const struct h2o_operation move = {"move", H2O_MOVE_REQUEST};
+
+    if (strcmp(name, move.name) == 0)
+        return &move;
+#endif
     for (const struct h2o_operation *operation = h2o_operations; operation->name; operation++) {
         if ((h2o_ported & operation->bit) && strcmp(operation->name, name) == 0)
             return operation;

@@ -86,6 +86,10 @@ static inline int h2o_recover(hammer2_pfs_t *pfs, const char *function, const st
         return hammer2_recovery_resync(pfs, h2o_int(h2o_get(arguments, "slot")));
     if (strcmp(function, "mount") == 0)
         return hammer2_recovery_mount(pfs, h2o_int(h2o_get(arguments, "is_soft")));
+#ifdef H2O_WITH_HEAL
+    if (strcmp(function, "heal") == 0)
+        return hammer2_recovery_heal(pfs, h2o_int(h2o_get(arguments, "is_soft")));
+#endif
     h2o_require(strcmp(function, "disconnect") == 0);
     hammer2_recovery_disconnect(pfs, h2o_int(h2o_get(arguments, "slot")));
     return 0;
@@ -94,18 +98,22 @@ static inline int h2o_recover(hammer2_pfs_t *pfs, const char *function, const st
 static inline void h2o_answer_recovery(const struct h2o_json *request) {
     if (setjmp(h2o_on_assertion) != 0)
         h2o_fail("the recovery ended with", h2o_outcome);
-    h2o_add_pfs(h2o_get(request, "pfs"));
-    hammer2_pfs_t *pfs = h2o_pfss.objects[0];
+    const struct h2o_json *record = h2o_get(request, "pfs");
 
-    H2O_TID(pfs) = h2o_unsigned(h2o_get(h2o_get(request, "pfs"), "tid"));
+    h2o_add_pfs(record, h2o_find(record, "unflushed"));
+    hammer2_pfs_t *pfs = h2o_pfss.objects[0];
     int error = h2o_recover(pfs, h2o_text(h2o_get(request, "op")), h2o_get(request, "args"));
 
     h2o_check_protected();
     h2o_print("{\"run\":%" PRIu64 ",\"result\":{", h2o_run);
     h2o_print_signed("error", error);
     h2o_print_unsigned("tid", H2O_TID(pfs));
-    h2o_print_key("behind");
-    h2o_print_slots(H2O_BEHIND(pfs));
+    h2o_print_slots_as("behind", H2O_BEHIND(pfs));
+#ifdef H2O_WITH_HEAL
+    h2o_print_slots_as("unflushed", H2O_UNFLUSHED(pfs));
+    h2o_print_slots_as("dropped", H2O_DROPPED(pfs));
+    h2o_print_bool("is_new", H2O_IS_NEW(pfs));
+#endif
     h2o_print("}}");
 }
 

@@ -26,6 +26,22 @@ H2O_REQUIRE(hammer2_tid_t_must_be_unsigned_and_64_bits_wide, H2O_IS_U64(hammer2_
 H2O_REQUIRE(a_cluster_must_have_8_slots,
             H2O_SIZE_OF(hammer2_cluster_t, array) == H2O_SLOTS * H2O_SIZE_OF(hammer2_cluster_t, array[0]));
 
+#if defined(H2O_WITH_HEAL) && !(defined(H2O_UNFLUSHED) && defined(H2O_DROPPED) && defined(H2O_IS_NEW))
+#error "heal needs H2O_UNFLUSHED, H2O_DROPPED and H2O_IS_NEW; define them as sample_hammer2.h does"
+#endif
+
+/* ---- The hooks by which a port sets members of its own */
+
+#ifndef H2O_PREPARE_PFS
+#define H2O_PREPARE_PFS(pfs) ((void)(pfs))
+#endif
+#ifndef H2O_PREPARE_CHAIN
+#define H2O_PREPARE_CHAIN(chain) ((void)(chain))
+#endif
+#ifndef H2O_PREPARE_CLUSTER
+#define H2O_PREPARE_CLUSTER(cluster) ((void)(cluster))
+#endif
+
 /* ---- What the port may only read. The protocol has no field for it, so the harness checks it. */
 
 struct h2o_protected {
@@ -211,7 +227,7 @@ static inline void h2o_set_field(struct h2o_chain *known, const char *field, con
 
 /* New chains may be each other's parents, so all exist before any is filled in. */
 static inline void h2o_add_chains(const struct h2o_json *records) {
-    int number = h2o_chains.count;
+    int first = h2o_chains.count, number = first;
 
     H2O_FOR_EACH(record, records) {
         h2o_add(&h2o_chains, h2o_allocate(sizeof(struct h2o_chain)));
@@ -222,6 +238,11 @@ static inline void h2o_add_chains(const struct h2o_json *records) {
         H2O_FOR_EACH(field, record) {
             h2o_set_field(known, field->key, field);
         }
+    }
+    for (number = first; number < h2o_chains.count; number++) {
+        hammer2_chain_t *chain = h2o_chains.objects[number];
+
+        H2O_PREPARE_CHAIN(chain);
     }
 }
 
@@ -239,6 +260,7 @@ static inline hammer2_cluster_t *h2o_read_cluster(const struct h2o_json *record)
         cluster->array[slot].chain = h2o_object(&h2o_chains, h2o_at(h2o_get(record, "slots"), slot));
         cluster->array[slot].cache_index = h2o_int(h2o_at(h2o_get(record, "cache"), slot));
     }
+    H2O_PREPARE_CLUSTER(cluster);
     return cluster;
 }
 
@@ -248,25 +270,40 @@ static inline void h2o_protect_pfs(const hammer2_pfs_t *pfs) {
     H2O_PROTECT("the iroot of a PFS", pfs->iroot);
 }
 
-static inline void h2o_read_marks(hammer2_pfs_t *pfs, const struct h2o_json *slots) {
+static inline uint8_t h2o_read_slots(const struct h2o_json *slots) {
+    unsigned mask = 0;
+
     H2O_FOR_EACH(slot, slots) {
-#ifdef H2O_BEHIND
-        H2O_BEHIND(pfs) |= (uint8_t)(1u << h2o_index(slot, H2O_SLOTS));
-#else
-        (void)pfs;
-        h2o_fail("the test case", "has marked nodes; define H2O_BEHIND as sample_hammer2.h does");
-#endif
+        mask |= 1u << h2o_index(slot, H2O_SLOTS);
     }
+    return (uint8_t)mask;
 }
 
-static inline void h2o_add_pfs(const struct h2o_json *record) {
+/* A request of the recovery has its further fields in the record, and one of an operation has unflushed beside it. */
+static inline void h2o_add_pfs(const struct h2o_json *record, const struct h2o_json *unflushed) {
     hammer2_pfs_t *pfs = h2o_add(&h2o_pfss, h2o_allocate(sizeof *pfs));
 
     pfs->pfs_nmasters = (uint8_t)h2o_int(h2o_get(record, "nmasters"));
     for (int slot = 0; slot < H2O_SLOTS; slot++)
         pfs->pfs_types[slot] = (uint8_t)h2o_int(h2o_at(h2o_get(record, "types"), slot));
-    if (h2o_find(record, "behind"))
-        h2o_read_marks(pfs, h2o_get(record, "behind"));
+#ifdef H2O_BEHIND
+    H2O_BEHIND(pfs) = h2o_read_slots(h2o_find(record, "behind"));
+#else
+    if (h2o_read_slots(h2o_find(record, "behind")))
+        h2o_fail("the test case", "has marked nodes; define H2O_BEHIND as sample_hammer2.h does");
+#endif
+#if defined(H2O_RECOVERY) && defined(H2O_TID)
+    if (h2o_find(record, "tid"))
+        H2O_TID(pfs) = h2o_unsigned(h2o_get(record, "tid"));
+#endif
+#ifdef H2O_WITH_HEAL
+    H2O_UNFLUSHED(pfs) = h2o_read_slots(unflushed);
+    H2O_DROPPED(pfs) = h2o_read_slots(h2o_find(record, "dropped"));
+    H2O_IS_NEW(pfs) = h2o_find(record, "is_new") && h2o_int(h2o_get(record, "is_new"));
+#else
+    (void)unflushed;
+#endif
+    H2O_PREPARE_PFS(pfs);
     h2o_protect_pfs(pfs);
 }
 
@@ -295,7 +332,7 @@ static inline void h2o_read_world(const struct h2o_json *world) {
     for (int slot = 0; slot < H2O_SLOTS; slot++)
         h2o_add_device();
     H2O_FOR_EACH(record, h2o_get(world, "pmps")) {
-        h2o_add_pfs(record);
+        h2o_add_pfs(record, h2o_find(world, "unflushed"));
     }
     H2O_FOR_EACH(record, h2o_get(world, "inodes")) {
         h2o_add_inode(record);
@@ -421,6 +458,11 @@ static inline void h2o_print_slots(unsigned mask) {
         }
     }
     h2o_print("]");
+}
+
+static inline void h2o_print_slots_as(const char *key, unsigned mask) {
+    h2o_print_key(key);
+    h2o_print_slots(mask);
 }
 
 /* A call shows only the PFSs with marks. In a state, a PFS that is left out would keep its earlier ones. */

@@ -35,6 +35,7 @@ To test flush, resync and mount in every order, pass a callback that works alike
 
     hammer2_conform.serve("my port", "0.1", "repaired", perform=perform, recover=recover)
 
+With ``capabilities=["move", "heal"]``, ``perform`` also gets the operation move, and ``recover`` the function heal.
 ``hammer2-cluster harness plain`` writes a port that has all of this. This file needs only the standard library.
 """
 
@@ -94,6 +95,7 @@ class Operation(NamedTuple):
     """The initial state: pmps, inodes, chains and clusters by number, and next_cluster, the next free number.
 
     With the repair marked_nodes, a PFS that has marked nodes lists their slots as ``behind``.
+    With the capability heal, a sequence also gives ``unflushed``, which belongs to PFS 0.
     """
 
 
@@ -106,24 +108,29 @@ class Performed(NamedTuple):
     """``ok``, a failed assertion, or ``fault``."""
     result: Any = ...
     """The return value, if the operation has one."""
+    unflushed: list[int] | None = None
+    """Its new value, if the world has had that field."""
 
 
 class Recovery(NamedTuple):
-    """A function of the recovery to perform: disconnect, flush, resync or mount."""
+    """A function of the recovery to perform: disconnect, flush, resync, mount or heal."""
 
     op: str
     args: dict[str, Any]
     """``slot`` or ``is_soft``."""
     pfs: dict[str, Any]
-    """``types``, ``nmasters``, ``behind`` and ``tid``."""
+    """``types``, ``nmasters``, ``behind`` and ``tid``. The capability heal adds the other fields of ``Recovered``."""
 
 
 class Recovered(NamedTuple):
-    """The error of that function, or 0, and the marks and the tid after it."""
+    """The error of that function, or 0, and the PFS after it. Only the capability heal needs the last three."""
 
     error: int
     behind: list[int]
     tid: int
+    unflushed: Sequence[int] = ()
+    dropped: Sequence[int] = ()
+    is_new: bool = False
 
 
 class Below(Protocol):
@@ -199,7 +206,7 @@ def serve(
         semantics: its repairs: ``original`` (none), ``repaired`` (all), ``+name,..`` or ``-name,..``.
         resolve: performs one call of resolve.
         begin: creates a cluster from a list of ``master`` and ``slave``, and pfs_nmasters.
-        capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition`` and ``pause``.
+        capabilities: any of ``clients``, ``replace``, ``concurrent``, ``partition``, ``pause``, ``move`` and ``heal``.
         perform: performs one operation, or raises NotImplementedError(reason) to skip it.
         operations: the operations of a partial port, such as ``lock``. No others are requested.
         recover: performs one function of the recovery.
@@ -270,6 +277,8 @@ def _performed(run: int, asked: dict[str, Any], perform: Callable[[Operation, Be
     except NotImplementedError as why:
         return {"skipped": str(why)}
     result = {} if performed.result is ... else {"result": performed.result}
+    if performed.unflushed is not None:
+        result["unflushed"] = performed.unflushed
     return {"result": {"outcome": performed.outcome, **result, "state": performed.state}}
 
 

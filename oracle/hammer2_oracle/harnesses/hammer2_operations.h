@@ -9,10 +9,10 @@
  *     int main(void) { return h2o_serve("my port", "1.0", "original"); }
  *
  * Link this with your functions, and run `hammer2-cluster conform -- ./port`. Include this header in one file only,
- * because it defines the chain layer. operations_example.c is a complete port of some operations,
- * and recovery_example.c of the recovery.
+ * because it defines the chain layer. operations_example.c is a port of some operations of the original, and
+ * `hammer2-cluster harness c-plain` writes a complete repaired port.
  *
- *     sample_hammer2.h   the members, constants and prototypes that are used; all other members are zero
+ *     sample_hammer2.h   the members, constants and prototypes that are used
  *     h2o_kernel.h       the kernel's services, for your own header to include
  *     h2o_names.h        the names for H2O_OPERATIONS
  *     h2o_dispatch.h     the call of each operation
@@ -21,14 +21,19 @@
  *     h2o_world.h        the chains, clusters and inodes of a test case
  *     h2o_wire.h         the messages
  *
- * The repaired operations keep marks in the PFS. With your own structures, define H2O_BEHIND as the
- * sample does, and for the recovery H2O_TID too. A port without marks needs neither the macros nor the members.
+ * The repaired operations keep marks in the PFS. With your own structures, define H2O_BEHIND as the sample does.
+ * The recovery needs H2O_TID too, and heal the three macros after it. A port without marks needs none of these.
+ *
+ * The harness builds all objects anew for each call, and members that the sample lacks are zero. To set those, define
+ * H2O_PREPARE_PFS(pfs), H2O_PREPARE_CHAIN(chain) or H2O_PREPARE_CLUSTER(cluster). Each gets a finished object.
  *
  * A repaired port defines these macros before it includes any of these files.
  *
  *     H2O_RETURNS_ERRORS   lock, resize, modify, modsync, rename and delete return an int, which is checked
  *     H2O_ENDS_READS       after load_async, the harness ends each read with data or an error, and calls iocb->callback
  *     H2O_RECOVERY         the port has disconnect, flush, resync and mount, as the end of the sample declares them
+ *     H2O_WITH_HEAL        its recovery also has heal, reports dropped writes, and gives a blank disk no vote
+ *     H2O_WITH_MOVE        it has hammer2_cluster_move
  *
  * The port may print: its standard output goes to standard error.
  *
@@ -40,6 +45,8 @@
 #include "h2o_dispatch.h"
 #ifdef H2O_RECOVERY
 #include "h2o_recovery.h"
+#elif defined(H2O_WITH_HEAL)
+#error "H2O_WITH_HEAL needs H2O_RECOVERY"
 #endif
 
 /* ---- One operation */
@@ -66,6 +73,10 @@ static inline void h2o_answer_operation(const struct h2o_json *request) {
         h2o_begin_reply();
     h2o_print_key("state");
     h2o_print_world();
+#ifdef H2O_WITH_HEAL
+    if (h2o_find(h2o_get(request, "world"), "unflushed"))
+        h2o_print_slots_as("unflushed", H2O_UNFLUSHED((hammer2_pfs_t *)h2o_pfss.objects[0]));
+#endif
     h2o_print("}}");
 }
 
@@ -108,6 +119,14 @@ static inline void h2o_read_decision(const struct h2o_json *question) {
         cluster->focus = &h2o_decision.foreign;
     else if (!h2o_is_null(focus))
         cluster->focus = &h2o_decision.members[h2o_index(focus, H2O_SLOTS)];
+
+    if (cluster->pmp)
+        H2O_PREPARE_PFS(cluster->pmp);
+    for (int slot = 0; slot < cluster->nchains; slot++) {
+        if (cluster->array[slot].chain)
+            H2O_PREPARE_CHAIN(cluster->array[slot].chain);
+    }
+    H2O_PREPARE_CLUSTER(cluster);
 }
 
 static inline void h2o_print_focus(const hammer2_chain_t *focus) {
@@ -161,6 +180,13 @@ static inline void h2o_introduce(const char *name, const char *version, const ch
     h2o_offer("operations", H2O_HAS(H2O_ALL));
 #ifdef H2O_RECOVERY
     h2o_offer("recovery", 1);
+#endif
+    h2o_print("],\"capabilities\":[");
+#ifdef H2O_WITH_MOVE
+    h2o_offer("move", 1);
+#endif
+#ifdef H2O_WITH_HEAL
+    h2o_offer("heal", 1);
 #endif
     h2o_print("],\"name\":");
     h2o_print_string(name);

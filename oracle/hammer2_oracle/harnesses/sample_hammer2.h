@@ -69,6 +69,8 @@ typedef unsigned int u_int; /* strict C99 hides it */
 #define HAMMER2_ERROR_IO 1
 #define HAMMER2_ERROR_CHECK 2
 #define HAMMER2_ERROR_INCOMPLETE 3
+#define HAMMER2_ERROR_NO_ROOM 4 /* the original lacks these two */
+#define HAMMER2_ERROR_WRITES_LOST 5
 
 #define HAMMER2_RESOLVE_NEVER 1
 #define HAMMER2_RESOLVE_MAYBE 2
@@ -173,10 +175,16 @@ typedef struct hammer2_pfs {
     hammer2_inode_t *iroot;
     uint8_t behind; /* only for the repair marked_nodes: bit i is set if the node of slot i is marked */
     hammer2_tid_t tid; /* only for the recovery: the tid of the last flush */
+    uint8_t unflushed; /* only for heal: the nodes that have taken a write which no quorum has stored yet */
+    uint8_t dropped;   /* those of them that have been mounted since */
+    uint8_t is_new;    /* this client has found all masters and slaves blank */
 } hammer2_pfs_t;
 
 #define H2O_BEHIND(pfs) ((pfs)->behind) /* where the harness finds the marks */
 #define H2O_TID(pfs) ((pfs)->tid)
+#define H2O_UNFLUSHED(pfs) ((pfs)->unflushed)
+#define H2O_DROPPED(pfs) ((pfs)->dropped)
+#define H2O_IS_NEW(pfs) ((pfs)->is_new)
 
 typedef struct hammer2_dev {
     hammer2_pfs_t *spmp;
@@ -208,6 +216,9 @@ typedef struct hammer2_iocb {
     int64_t lbase;
     uint32_t flags;
     int error;
+    /* The repaired load_async stores its own callback above, to try the next member after a failed read. */
+    void (*deliver)(struct hammer2_iocb *iocb); /* the caller's callback */
+    unsigned untried;                           /* bit i is set if slot i is still to be tried */
 } hammer2_iocb_t;
 
 typedef struct hammer2_cluster_item {
@@ -245,6 +256,7 @@ hammer2_chain_t *hammer2_chain_lookup(hammer2_chain_t **parent, hammer2_key_t *k
                                       hammer2_key_t key_end, int *cache_index, int flags);
 hammer2_chain_t *hammer2_chain_next(hammer2_chain_t **parent, hammer2_chain_t *chain, hammer2_key_t *key_next,
                                     hammer2_key_t key_beg, hammer2_key_t key_end, int *cache_index, int flags);
+int hammer2_chain_has_room(hammer2_chain_t *chain, int is_delete); /* only a repaired port reserves space */
 int hammer2_chain_create(hammer2_trans_t *trans, hammer2_chain_t **parent, hammer2_chain_t **chain, hammer2_pfs_t *pmp,
                          hammer2_key_t key, int keybits, int type, size_t bytes, int flags);
 void hammer2_chain_rename(hammer2_trans_t *trans, hammer2_blockref_t *bref, hammer2_chain_t **parent,
@@ -314,6 +326,10 @@ H2O_ERROR hammer2_cluster_rename(hammer2_trans_t *trans, hammer2_blockref_t *new
                                  hammer2_cluster_t *cluster, int flags);
 H2O_ERROR hammer2_cluster_delete(hammer2_trans_t *trans, hammer2_cluster_t *cparent, hammer2_cluster_t *cluster,
                                  int flags);
+#ifdef H2O_WITH_MOVE
+int hammer2_cluster_move(hammer2_trans_t *trans, hammer2_blockref_t *new_key, hammer2_cluster_t *source,
+                         hammer2_cluster_t *target, hammer2_cluster_t *cluster, int flags);
+#endif
 int hammer2_cluster_snapshot(hammer2_trans_t *trans, hammer2_cluster_t *cluster, hammer2_ioc_pfs_t *request);
 
 const hammer2_media_data_t *hammer2_cluster_rdata(hammer2_cluster_t *cluster);
@@ -324,6 +340,7 @@ void hammer2_cluster_load_async(hammer2_cluster_t *cluster, void (*callback)(ham
 
 #ifdef H2O_RECOVERY
 #define HAMMER2_EPOCH (UINT64_C(1) << 32) /* the upper half of a tid counts mounts */
+#define HAMMER2_BLANK 0                   /* the root's tid on a disk that is formatted, and not yet filled */
 
 /* The harness defines these, which are Disks in the plain port. During each, it may report a disconnect. */
 int hammer2_disk_sync(hammer2_pfs_t *pfs, int slot, hammer2_tid_t tid);
@@ -335,11 +352,14 @@ hammer2_tid_t hammer2_disk_volume_tid(hammer2_pfs_t *pfs, int slot);
 int hammer2_disk_promise(hammer2_pfs_t *pfs, int slot, hammer2_tid_t tid);
 int hammer2_disk_restamp(hammer2_pfs_t *pfs, int slot, hammer2_tid_t tid);
 
-/* The port defines these, which are failures.py. */
+/* The port defines these, which are failures.py and healing.py. */
 void hammer2_recovery_disconnect(hammer2_pfs_t *pfs, int slot);
 int hammer2_recovery_flush(hammer2_pfs_t *pfs, int is_soft);
 int hammer2_recovery_resync(hammer2_pfs_t *pfs, int slot);
 int hammer2_recovery_mount(hammer2_pfs_t *pfs, int is_soft);
+#ifdef H2O_WITH_HEAL
+int hammer2_recovery_heal(hammer2_pfs_t *pfs, int is_soft);
+#endif
 #endif
 
 #endif

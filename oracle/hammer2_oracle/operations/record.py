@@ -161,11 +161,13 @@ class State(Record):
 
 
 class Changes(Record):
-    """The effects that any call may have, applied in this order: new chains, fields, data."""
+    """The effects that any call may have, applied in this order: new chains, fields, data, disconnects."""
 
     new: list[ChainRecord] | UnsetType = UNSET
     set: list[tuple[Id, FieldName, FieldValue]] | UnsetType = UNSET
     data: list[tuple[Id, Runs | None]] | UnsetType = UNSET
+    disconnects: Marks | UnsetType = UNSET
+    """The nodes of PFS 0 that have gone during the call, and are therefore marked."""
 
 
 class Found(Changes, kw_only=True):

@@ -172,12 +172,15 @@ class Recording:
 
         async def waiting(*args: Any) -> Any_:  # noqa: ANN401 - passes them on
             position, slots = self._begin(name, args)
+            marks = {*self.pmps[0].behind}
             try:
                 result = await inner(*args)
             except Misuse as misuse:  # the call has no effect, and the operation continues
                 self._model.misuses.append(str(misuse))
                 result = 0 if name == "create" else None
             self._end(name, position, slots, args, result)
+            if gone := self.pmps[0].behind - marks:
+                self._add_disconnects(position, sorted(gone))
             return result
 
         def plain(*args: Any) -> Any_:  # noqa: ANN401 - passes them on
@@ -226,6 +229,11 @@ class Recording:
                 fields = {"byte": self._model.uuids}
         fx = type(fx)(**fields)
         self._calls[position] = structs.replace(call, fx=UNSET if fx == records.Changes() else fx)
+
+    def _add_disconnects(self, position: int, slots: list[int]) -> None:
+        call = self._calls[position]
+        effects = call.fx or (records.Renamed() if isinstance(call, records.ChainRename) else records.Changes())
+        self._calls[position] = structs.replace(call, fx=structs.replace(effects, disconnects=slots))
 
     def _changes(self, counts: dict[int, tuple[int, int]], *, before: bool) -> dict[str, Any]:
         """Return the changes to chains since the last snapshot, minus the counting that a replay applies."""

@@ -115,6 +115,8 @@ class Objects:
         for i, (number, runs) in enumerate(fx.data or ()):
             self.chain(number, f"{path}.data[{i}][0]")
             self._data(runs, number, f"{path}.data[{i}][1]")
+        if fx.disconnects is not UNSET:
+            self._expect(0, self._pmps, f"{path}.disconnects")
         for name in ("parent", "chain"):
             self.chain(getattr(fx, name, None) or None, f"{path}.{name}")
         if isinstance(fx, records.Found):

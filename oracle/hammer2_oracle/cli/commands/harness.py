@@ -25,12 +25,13 @@ FILES: Final = {
     "python": "hammer2_conform.py",
     "rust": "hammer2_conform.rs",
 }
+OF_OPERATIONS: Final = (
+    *("h2o_kernel.h", "h2o_names.h", "h2o_dispatch.h", "h2o_below.h", "h2o_world.h", "h2o_wire.h"),
+    *("h2o_recovery.h", "sample_hammer2.h"),
+)
 COMPANIONS: Final = {
     "c-example": ("hammer2_conform.h",),
-    "c-operations": (
-        *("h2o_kernel.h", "h2o_names.h", "h2o_dispatch.h", "h2o_below.h", "h2o_world.h", "h2o_wire.h"),
-        *("h2o_recovery.h", "sample_hammer2.h", "operations_example.c", "recovery_example.c"),
-    ),
+    "c-operations": (*OF_OPERATIONS, "operations_example.c"),
     "c-port": ("hammer2_vote.h",),
     "c-port-example": (
         "example_hammer2.h",
@@ -50,7 +51,7 @@ _KERNEL_INCLUDE: Final = re.compile(rb'^(?=[ \t]*#[ \t]*include[ \t]*(?:<sys/|"h
 
 
 @click.command("harness")
-@click.argument("language", type=click.Choice([*FILES, "plain"]))
+@click.argument("language", type=click.Choice([*FILES, "plain", "c-plain"]))
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False), default=".")
 @click.option(
     "--source",
@@ -68,12 +69,15 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
     recovery. Both come with types and examples. c is for resolve alone, c-example is the tutorial's port of it, and
     c-cluster adds whole clusters. perl and python support resolve and clusters.
     plain is an editable copy of the plain port, with its glue, its callers and an example on image files.
+    c-plain is that port in C99, complete and with the harness c-operations. Start a repaired port in C from it.
     DIRECTORY is created if it is missing.
     """
     if source and language != "c-operations":
         raise click.UsageError(f"--source does not apply to {language}; leave it out")
     if language == "plain":
         return _copy_the_plain_port(directory)
+    if language == "c-plain":
+        return _copy_the_port_in_c(directory)
     names = (FILES[language], *COMPANIONS.get(language, ()))
     files = {directory / name: (DIRECTORY / name).read_bytes() for name in names}
     if source:
@@ -107,6 +111,19 @@ def _copy_the_plain_port(folder: Path) -> ExitStatus:
     click.echo(f"Prove it with: {pasted('prove', '--source', str(start))}")
     click.echo(f"Test it with: {pasted('test', str(start))}")
     click.echo(f"Compare it with: {pasted('conform', '--', python(), str(start / 'port.py'))}")
+    return ExitStatus.AGREE
+
+
+def _copy_the_port_in_c(folder: Path) -> ExitStatus:
+    harness_files = [DIRECTORY / name for name in (FILES["c-operations"], *OF_OPERATIONS)]
+    _write(
+        {folder / file.name: file.read_bytes() for file in (*sorted((DIRECTORY / "plain").iterdir()), *harness_files)}
+    )
+    click.echo(f"wrote the port and its harness to {escaped(str(folder))}; README.md there lists the files")
+    start = folder.absolute() if str(folder).startswith("-") else folder
+    click.echo(f"Build it with: cc -o port {shlex.quote(str(start))}/*.c")
+    click.echo(f"Test it with: {pasted('conform', '--', './port')}")
+    click.echo(f"Prove its vote with: {pasted('prove', '--source', str(start / 'vote.c'), '--semantics', 'repaired')}")
     return ExitStatus.AGREE
 
 

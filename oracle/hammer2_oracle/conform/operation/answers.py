@@ -69,6 +69,8 @@ def _faults(effects: records.Changes) -> Iterator[str]:
     for number, field, value in effects.set or ():
         if field == "error" and value:
             yield f"chain {number} gets {_error(value)}"
+    for slot in effects.disconnects or ():
+        yield f"node {slot} disconnects during this call, and is marked"
     for chain in effects.new or ():
         if chain.error:
             yield f"a new chain has {_error(chain.error)}"

@@ -44,8 +44,8 @@ def needed[T](value: T | None) -> T:
     return value
 
 
-def _state_of(model: Model) -> ChainLayerState:
-    """Return the hidden state of a model, without faults."""
+def _state_of(model: VariedModel) -> ChainLayerState:
+    """Return the hidden state of a model. Its answers are added later."""
     return ChainLayerState(
         roots=[node.root.id for node in model.nodes],
         unreadable=[node.root.id for node in model.nodes if node.spec.root_error],
@@ -53,6 +53,7 @@ def _state_of(model: Model) -> ChainLayerState:
         shared=sorted(chain.id for chain in model.shared),
         unwritten=sorted(chain.id for chain in model.unwritten),
         faults={},
+        outages=[*model.outages],
     )
 
 
@@ -95,7 +96,7 @@ class Caller:
             recording.fails(end)
         except ViolationError:  # the repaired operation does not permit this call
             raise DeadEnd from None
-        if any(chain.refs < 0 or chain.locks < 0 for chain in self.model.chains):
+        if self.model.outages or any(chain.refs < 0 or chain.locks < 0 for chain in self.model.chains):
             raise DeadEnd
         layer.faults = faults_among(self.model.answered)
         return ModelledCase.of(needed(next(performances(recording.trace("")), None)), layer)

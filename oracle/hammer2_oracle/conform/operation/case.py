@@ -7,9 +7,10 @@ starts. The *calls* are those that the operation makes of the chain layer, and t
 from collections.abc import Sequence
 from typing import Annotated, Any, Final, NamedTuple, Self
 
-from msgspec import Meta, ValidationError
+from msgspec import Meta, ValidationError, field
 
 from hammer2_oracle.conform.judging import is_real_pfs
+from hammer2_oracle.conform.operation.outages import Outage
 from hammer2_oracle.conform.port.messages import AskedCall, Done, GivenWorld, Message, OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import RecordedWorld
@@ -59,6 +60,7 @@ class ChainLayerState(Message):
     shared: Annotated[list[records.Id], Meta(description="the chains with shared locks")]
     unwritten: Annotated[list[records.Id], Meta(description="the chains whose last write has failed")]
     faults: Annotated[dict[str, str], Meta(description="each unusual answer, by node, question and repetition")]
+    outages: Annotated[list[Outage], Meta(max_length=100)] = field(default_factory=list)
 
 
 class ModelledCase(OperationCase):
@@ -72,6 +74,11 @@ class ModelledCase(OperationCase):
         modelled = cls(*case)
         modelled.layer = layer
         return modelled
+
+
+def disconnects_in(calls: Sequence[records.AnyCall]) -> set[int]:
+    """Return the nodes that go during these calls. Only a port with the recovery can be told of that."""
+    return {slot for call in calls if (fx := getattr(call, "fx", None)) for slot in fx.disconnects or ()}
 
 
 def is_undefined(expected: Done, calls: Sequence[AskedCall]) -> bool:

@@ -4,6 +4,7 @@ An operation trace lacks the data at a flush, the errors of the operations that 
 A test case therefore lacks them too, and the reference runs again to predict them.
 """
 
+from collections.abc import Sequence
 from itertools import zip_longest
 from typing import Any, Final, NamedTuple, cast
 
@@ -12,7 +13,7 @@ from msgspec import UNSET, structs
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.data import load_async
 from hammer2_cluster.original.objects import Chain, Iocb
-from hammer2_oracle.conform.operation.case import OperationCase, world_of
+from hammer2_oracle.conform.operation.case import OperationCase, disconnects_in, world_of
 from hammer2_oracle.conform.operation.hypotheses import Listening
 from hammer2_oracle.conform.operation.states import compare_values, maximal_runs
 from hammer2_oracle.conform.port.messages import (
@@ -20,6 +21,7 @@ from hammer2_oracle.conform.port.messages import (
     Delivered,
     Done,
     Flushing,
+    HasRoom,
     IoDone,
     Notice,
     OperationQuestion,
@@ -30,7 +32,7 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged, RecordedWorld, blockref_record, number, pack
 from hammer2_oracle.operations.replay import Replay
 from hammer2_oracle.terminal.restrictions import Gap
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.original.semantics import Semantics, keeps_one_file
 from hammer2_spec.vocabulary import INODE_BYTES, OFF_MASK_RADIX, Error
 
 RETURNS_AN_ERROR: Final = {
@@ -44,6 +46,8 @@ RETURNS_AN_ERROR: Final = {
 """The operations that are void in C, each with the repair that gives it a result."""
 MARKING: Final = ("modify", "modify_ip", "modsync", "resize", "create", "rename", "delete")
 """The operations that mark nodes."""
+WRITES: Final = ("chain_modify", "chain_resize", "chain_create", "chain_rename", "chain_delete")
+"""The calls that need space."""
 MARKS_AT_AN_UNLOCK: Final = "marks at the unlock of chains"
 """The field that differs if a node is marked too late."""
 UNSHOWN: Final = {
@@ -51,6 +55,7 @@ UNSHOWN: Final = {
     Gap.NO_RETURNED_ERRORS: "the returned error",
     Gap.NO_FAILED_READS: "the next attempt after a failed read",
     Gap.NO_MARKS_AT_CALLS: "the order of marks and unlocks",
+    Gap.NO_RESERVATIONS: "the call of has_room, without which one write to full disks marks all masters,",
 }
 """What cannot be checked without each kind of message."""
 
@@ -84,11 +89,15 @@ class Notices:
         """All messages from the end of the first read on."""
         self._pending_offsets: Final[list[int]] = []
         self._previous: AskedCall | None = None
+        self._names: Final[set[str]] = set()
         self._marks_at_unlocks: Final[dict[int | None, ShownMarks]] = {}
 
     def answer(self, said: AskedCall, behind: ShownMarks = UNSET) -> dict[str, Any] | None:
         """Return the effects of a message, or None if it is a call of the operation itself."""
         previous, self._previous = self._previous, said
+        self._names.add(name_of(said))
+        if isinstance(said, HasRoom):
+            return {"ret": True}  # the reference reserves nothing, so only the sequences have full nodes
         if name_of(said) == "io_getblk":
             self._pending_offsets.append(cast(records.IoGetblk, said).data_off)
         if name_of(said) == "chain_unlock":  # only the last one lets another thread in
@@ -119,18 +128,22 @@ class Notices:
             Gap.NO_MARKS_AT_CALLS: UNSET in self._marks_at_unlocks.values()
             and op in MARKING
             and semantics.marked_nodes,
+            Gap.NO_RESERVATIONS: "has_room" not in self._names
+            and not self._names.isdisjoint(WRITES)
+            and op in MARKING
+            and keeps_one_file(semantics),
         }
         return [gap for gap in UNSHOWN if is_missing[gap]]
 
-    def late_mark(self, question: OperationQuestion, done: Done) -> LateMark | None:
-        """Find a member of an argument that was unlocked before its node was marked."""
+    def late_mark(self, question: OperationQuestion, done: Done, calls: Sequence[records.AnyCall]) -> LateMark | None:
+        """Find a member of an argument that was unlocked before the operation marked its node."""
         if question.op == "create" and isinstance(done.result, dict) and done.result.get("error") == 0:
             return None  # it keeps a quorum locked, and could not know earlier that it would stand
         for name in ("cluster", "cparent"):
             cluster = question.world.clusters.get(question.args.get(name, -1))
             if cluster is None or cluster.pmp is None:
                 continue
-            for slot in (done.state.behind or {}).get(cluster.pmp, ()):
+            for slot in sorted({*(done.state.behind or {}).get(cluster.pmp, ())} - disconnects_in(calls)):
                 chain = cluster.slots[slot]
                 marks = self._marks_at_unlocks.get(chain, UNSET)
                 if chain is not None and marks is not UNSET and slot not in (shown := marks.get(cluster.pmp, [])):
@@ -141,7 +154,7 @@ class Notices:
         """Compare the notices with those of the reference, after all else has agreed. Raise Diverged."""
         if case.asserts:
             return
-        if late := self.late_mark(case.question, done):
+        if late := self.late_mark(case.question, done, case.calls):
             raise Diverged(f"{MARKS_AT_AN_UNLOCK}[{late.chain}]", late.due, late.shown)
         if not self.has_any:
             return

@@ -11,7 +11,8 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.original.modifying import INODE_OP_FLAGS, INODE_U
 from hammer2_cluster.original.objects import Blockref, Chain, ClusterItem
-from hammer2_proofs.original.operations.chain_model import AFTER_A_FAILED_WRITE, Model, Node, NodeSpec
+from hammer2_oracle.conform.operation.outages import ModelWithOutages
+from hammer2_proofs.original.operations.chain_model import AFTER_A_FAILED_WRITE, Node, NodeSpec
 from hammer2_proofs.original.operations.search import World
 from hammer2_spec.vocabulary import (
     INODE_BYTES,
@@ -142,7 +143,7 @@ class Answers:
         return named[0] if is_faulty and named else answers[0]
 
 
-class VariedModel(Model):
+class VariedModel(ModelWithOutages):
     """The model of the chain layer, with random values wherever it leaves them open."""
 
     def __init__(self, world: World, answers: Answers, random: Random) -> None:

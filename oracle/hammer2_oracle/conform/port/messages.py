@@ -30,6 +30,8 @@ from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 PROTOCOL: Final = 1
 """The protocol version. Any other is rejected in the handshake."""
 
+WITH_HEAL: Final = "only in a sequence, and with the capability heal"
+
 type Text = Annotated[str, Meta(max_length=1_000)]
 type Reason = Annotated[str, Meta(pattern=r"\S", max_length=1_000)]
 type Number = Annotated[int, Meta(ge=0)]
@@ -99,6 +101,7 @@ class GivenWorld(Message):
     chains: Annotated[list[records.ChainRecord], Meta(description="indexed by chain number; new chains are appended")]
     clusters: dict[records.Id, records.ClusterRecord]
     next_cluster: Annotated[records.Id, Meta(description="the number of the next cluster that is allocated")]
+    unflushed: Annotated[records.Marks | UnsetType, Meta(description=f"of PFS 0; {WITH_HEAL}")] = UNSET
 
 
 class OperationQuestion(Message):
@@ -123,12 +126,15 @@ class RecoveryPfs(Message):
     nmasters: U8
     behind: records.Marks
     tid: records.U64
+    unflushed: Annotated[records.Marks | UnsetType, Meta(description=WITH_HEAL)] = UNSET
+    dropped: Annotated[records.Marks | UnsetType, Meta(description=WITH_HEAL)] = UNSET
+    is_new: Annotated[bool | UnsetType, Meta(description=WITH_HEAL)] = UNSET
 
 
 class RecoveryQuestion(Message):
-    """A function of the plain port's failures.py, and its arguments."""
+    """A function of the plain port's failures.py or healing.py, and its arguments."""
 
-    op: Literal["disconnect", "flush", "resync", "mount"]
+    op: Literal["disconnect", "flush", "resync", "mount", "heal"]
     args: Annotated[dict[str, int | bool], Meta(description="slot for disconnect and resync, and otherwise is_soft")]
     pfs: RecoveryPfs
 
@@ -298,7 +304,7 @@ class Stop(Message):
 
 
 type Part = Literal["resolve", "operations", "recovery", "scenarios", "check", "collect"]
-type Capability = Literal["clients", "replace", "concurrent", "partition", "pause", "growing_queues"]
+type Capability = Literal["clients", "replace", "concurrent", "partition", "pause", "growing_queues", "move", "heal"]
 
 
 class Introduction(Message):
@@ -312,7 +318,10 @@ class Introduction(Message):
     semantics: Annotated[Text, Meta(description="the repairs that it has, as --semantics names them")]
     capabilities: Annotated[
         list[Capability],
-        Meta(description="optional features; partition and pause need concurrent; growing_queues is for collect"),
+        Meta(
+            description="optional features; partition and pause need concurrent; growing_queues is for collect;"
+            " move is a further operation, and heal needs the part recovery"
+        ),
     ] = msgspec.field(default_factory=list)
     operations: (
         Annotated[list[Text], Meta(min_length=1, description="the operations of a partial port; absent: all")]
@@ -323,6 +332,8 @@ class Introduction(Message):
         """Validate the declared operations. Raise ValueError."""
         if self.operations and "operations" not in self.parts:
             raise ValueError("Expected the part `operations` where operations are declared")
+        if "heal" in self.capabilities and "recovery" not in self.parts:
+            raise ValueError("Expected the part `recovery` with the capability `heal`")
         for name in self.implemented:
             if name not in records.OPERATIONS:
                 raise ValueError(f"Expected the name of an operation, such as 'lock', got {name!r}")
@@ -331,6 +342,12 @@ class Introduction(Message):
     def implemented(self) -> list[str]:
         """The operations to ask for."""
         return [*dict.fromkeys(self.operations or records.OPERATIONS)]
+
+    @property
+    def offered(self) -> list[str]:
+        """Its parts, its operations, and those of move and heal that it has."""
+        operations = self.implemented if "operations" in self.parts else []
+        return [*self.parts, *operations, *(name for name in ("move", "heal") if name in self.capabilities)]
 
 
 class Started(Message):
@@ -361,6 +378,7 @@ class Done(Message):
     state: Annotated[records.State, Meta(description="the changed objects")] = msgspec.field(
         default_factory=records.State
     )
+    unflushed: Annotated[records.Marks | UnsetType, Meta(description="its new value, if the world has it")] = UNSET
 
 
 def _asked(call: type[records.Call]) -> Any:  # noqa: ANN401 - a msgspec type
@@ -394,6 +412,13 @@ class Returned(Message, tag_field="f", tag="returned"):
     error: records.I32
 
 
+class HasRoom(Message, tag_field="f", tag="has_room"):
+    """Optional, before a write: reserve space on a chain's node. The effects have true or false as ret."""
+
+    chain: records.Pointer
+    is_delete: bool
+
+
 class IoDone(Message, tag_field="f", tag="io_done"):
     """Optional, after load_async has returned: end the oldest pending read. The effects have its error, or 0."""
 
@@ -407,7 +432,7 @@ class Delivered(Message, tag_field="f", tag="delivered"):
     ptr_ok: bool
 
 
-Notice = Flushing | Returned | IoDone | Delivered
+Notice = Flushing | Returned | HasRoom | IoDone | Delivered
 """The messages that are sent like calls, and that no operation trace has."""
 if TYPE_CHECKING:
     AskedCall = records.AnyCall | Notice
@@ -466,6 +491,9 @@ class Recovered(Message):
     error: I32
     behind: records.Marks
     tid: records.U64
+    unflushed: records.Marks = msgspec.field(default_factory=list)
+    dropped: records.Marks = msgspec.field(default_factory=list)
+    is_new: bool = False
 
 
 class Recovering(Message):

@@ -7,7 +7,7 @@ slaves of a PFS without a soft master are soft ones.
 from collections.abc import Iterable
 from enum import StrEnum
 
-from hammer2_oracle.conform.port.messages import RecoveryPfs
+from hammer2_oracle.conform.port.messages import Recovered, RecoveryPfs
 from hammer2_oracle.conform.recovery.conversations import require
 from hammer2_oracle.conform.recovery.world import padded
 from hammer2_plain.structures import Pfs
@@ -25,8 +25,8 @@ class Groups(StrEnum):
 class ShownPfs:
     """The PFS of one request."""
 
-    def __init__(self, pfs: Pfs, groups: Groups) -> None:
-        self._pfs = pfs
+    def __init__(self, pfs: Pfs, groups: Groups, *, with_heal: bool) -> None:
+        self._pfs, self._with_heal = pfs, with_heal
         self._types, self._nmasters = list(pfs.types), pfs.nmasters
         if groups is Groups.SOFT_SLAVES:
             self._types = [PfsType.SOFT_SLAVE if role == PfsType.SLAVE else role for role in pfs.types]
@@ -42,12 +42,24 @@ class ShownPfs:
     def record(self) -> RecoveryPfs:
         """Return it as the port gets it."""
         marks = sorted(self._pfs.behind | self._marked_others)
-        return RecoveryPfs(padded(self._types, 0), self._nmasters, marks, self._pfs.tid)
+        record = RecoveryPfs(padded(self._types, 0), self._nmasters, marks, self._pfs.tid)
+        if self._with_heal:
+            record.unflushed, record.dropped = sorted(self._pfs.unflushed), sorted(self._pfs.dropped)
+            record.is_new = self._pfs.is_new
+        return record
 
-    def require_own(self, call: str, slot: int) -> None:
+    def take_over(self, result: Recovered) -> None:
+        """Take over the state in which the port has left it."""
+        self.note_marks(result.behind)
+        self._pfs.tid = result.tid
+        if self._with_heal:
+            self._pfs.unflushed, self._pfs.dropped = set(result.unflushed), set(result.dropped)
+            self._pfs.is_new = result.is_new
+
+    def require_own(self, call: str, slot: int, own: range) -> None:
         """Require that a call names a node of the sequence."""
-        if slot >= len(self._pfs.types):
-            require(slot in self._others, f"{call} must name a slot that has a node")
+        if slot not in own:
+            require(slot < len(self._types), f"{call} must name a slot that has a node")
             require(False, f"soft members and the others are treated apart, so {call} must not name slot {slot}")
 
     def note_marks(self, marks: Iterable[int]) -> None:

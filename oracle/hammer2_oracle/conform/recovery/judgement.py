@@ -20,7 +20,7 @@ class RecoveryJudgement(NamedTuple):
 
     program: Program
     operations: Sequence[str]
-    """Those that the port has performed itself."""
+    """Those that the port has performed itself, and heal if it has that."""
     groups: Groups
     standing: CaseResult
     rule: str | None = None
@@ -59,16 +59,16 @@ def judge_sequence(
     program: Program, examination: Examination, operations: Collection[str], groups: Groups
 ) -> RecoveryJudgement:
     """Run a sequence, in which the port performs the recovery and these operations. Raise GivenUp."""
-    own = [name for name in OPERATIONS if name in operations]
+    own = [name for name in (*OPERATIONS, "heal") if name in operations]
     try:
         with standing_in(examination, own, groups):
-            of_the_port = transcribe(program)
+            of_the_port = transcribe(program, with_heal="heal" in own)
     except Abandoned as reason:
         raise GivenUp(str(reason)) from None
     error = of_the_port.error
     if error is None:
         return RecoveryJudgement(program, own, groups, CaseResult.AGREES)
-    lines = [*compared(of_the_port, transcribe(program), groups)]
+    lines = [*compared(of_the_port, transcribe(program, with_heal="heal" in own), groups)]
     if isinstance(error, NoResult):
         standing = CaseResult.FAILED if isinstance(error.reply, Failed) else CaseResult.MISBEHAVED
         return RecoveryJudgement(program, own, groups, standing, reply=error.reply, lines=lines)

@@ -15,24 +15,47 @@ from hammer2_oracle.conform.port.messages import DISK_CALLS, Answered, Recoverin
 from hammer2_oracle.conform.recovery.conversations import Conversations, require
 from hammer2_oracle.conform.recovery.groups import Groups, ShownPfs
 from hammer2_oracle.conform.recovery.world import World
-from hammer2_plain import failures, locking, lookups, writes
-from hammer2_plain.structures import Cluster, Pfs
+from hammer2_plain import ascent, failures, healing, locking, lookups, topology, writes
+from hammer2_plain.structures import EPOCH, Pfs
+from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.nodes import Nodes
+from hammer2_proofs.plain.sequences.program import PlannedNodes, Run
 from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_spec.vocabulary import MAXCLUSTER
 
-MODULES: Final = (locking, lookups, writes, failures)
+MODULES: Final = (locking, lookups, ascent, writes, topology, failures, healing)
 OPERATIONS: Final[dict[str, Callable[..., object]]] = {
-    "lookup_init": lookups.lookup_init,
-    "lookup": lookups.lookup,
-    "lookup_done": lookups.lookup_done,
-    "lock": locking.lock,
-    "unlock": locking.unlock,
-    "copy": locking.copy,
-    "modify": writes.modify,
-    "modsync": writes.modsync,
+    function.__name__: function
+    for function in (
+        *(lookups.lookup_init, lookups.lookup, lookups.lookup_done, lookups.next, ascent.parent),
+        *(locking.lock, locking.unlock, locking.copy, locking.ref, locking.drop, writes.modify, writes.modsync),
+        *(topology.create, topology.rename, topology.delete, topology.move),
+    )
 }
-"""The operations that a port may perform in a sequence. Each takes the chain layer, and then one cluster."""
-_PARAMETERS: Final = {name: [*inspect.signature(function).parameters] for name, function in OPERATIONS.items()}
+"""The operations that a port may perform in a sequence. Each takes the chain layer first."""
+ON_ONE_FILE: Final = ("lookup_init", "lookup", "lookup_done", "lock", "unlock", "copy", "modify", "modsync")
+"""Those that need none of the repairs in directories, as long as the steps keep to one file."""
+_PARAMETERS: Final = {name: [*inspect.signature(function).parameters][1:] for name, function in OPERATIONS.items()}
+
+
+class _Nodes(PlannedNodes):
+    """They have only the faults that the protocol can show."""
+
+    def happens(self, fault: Fault, slot: int) -> bool:
+        if fault is Fault.OTHER_GROUP and len(self.slots) + 2 > MAXCLUSTER:
+            return False
+        return super().happens(fault, slot)
+
+
+class _NodesWithoutHeal(_Nodes):
+    """A recovery without heal knows no blank disks."""
+
+    def happens(self, fault: Fault, slot: int) -> bool:
+        return fault is not Fault.BLANK and super().happens(fault, slot)
+
+
+def _allows_without_heal(run: Run, name: str, *arguments: int, allows: Callable[..., bool] = Run.allows) -> bool:
+    return name not in ("heal", "replace_disk", "use_tids") and allows(run, name, *arguments)
 
 
 @contextmanager
@@ -47,22 +70,29 @@ def replacing(functions: dict[Callable[..., object], Callable[..., object]]) -> 
 
 
 @contextmanager
-def standing_in(examination: Examination, operations: Collection[str], groups: Groups) -> Iterator[None]:
-    """Meanwhile, the port performs the recovery, and these operations."""
-    port = _Port(Conversations(examination), groups)
+def standing_in(examination: Examination, performed: Collection[str], groups: Groups) -> Iterator[None]:
+    """Meanwhile, the port performs the recovery, and these operations. They may include move and heal."""
+    port = _Port(Conversations(examination), groups, has_heal="heal" in performed)
     functions: dict[Callable[..., object], Callable[..., object]] = {
-        OPERATIONS[name]: partial(port.operate, name) for name in OPERATIONS if name in operations
+        OPERATIONS[name]: partial(port.operate, name) for name in OPERATIONS if name in performed
     }
     functions[failures.disconnect] = port.disconnect
     functions[failures.flush] = lambda nodes, pfs, is_soft: port.recover("flush", nodes, pfs, is_soft=is_soft)
     functions[failures.resync] = lambda nodes, pfs, slot: port.recover("resync", nodes, pfs, slot=slot)
     functions[failures.mount] = lambda nodes, pfs, is_soft, _: port.recover("mount", nodes, pfs, is_soft=is_soft)
-    with replacing(functions), patch.object(Client, "demands_reports", new=False):
+    functions[healing.heal] = lambda nodes, pfs, is_soft: port.recover("heal", nodes, pfs, is_soft=is_soft)
+    with ExitStack() as patches:
+        patches.enter_context(replacing(functions))
+        patches.enter_context(patch.object(Run, "nodes_class", _Nodes if port.has_heal else _NodesWithoutHeal))
+        if not port.has_heal:
+            patches.enter_context(patch.object(Client, "demands_reports", new=False))
+            patches.enter_context(patch.object(Run, "allows", _allows_without_heal))
         yield
 
 
 class _Port:
-    def __init__(self, conversations: Conversations, groups: Groups) -> None:
+    def __init__(self, conversations: Conversations, groups: Groups, *, has_heal: bool) -> None:
+        self.has_heal = has_heal
         self._groups = groups
         self._conversations = conversations
         self._disconnects: list[int] | None = None
@@ -87,27 +117,34 @@ class _Port:
 
     def recover(self, op: Any, nodes: Nodes | None, pfs: Pfs, **arguments: int) -> int:  # noqa: ANN401 - a literal
         def perform(call: Any) -> dict[str, Any]:  # noqa: ANN401 - a DiskCall, whose unset fields are not read
-            require(nodes, "disconnect must only mark the node, and call no disk")
-            shown.require_own(call.f, max(call.slot, call.source or 0))
+            if nodes is None:
+                raise AssertionError("disconnect must only mark the node, and call no disk")
+            require(
+                call.f != "sync" or call.tid % EPOCH, "a flush must not take a tid of an epoch that no mount has won"
+            )
+            shown.require_own(call.f, max(call.slot, call.source or 0), nodes.slots)
             return {"ret": getattr(nodes, call.f)(*[getattr(call, name) for name in DISK_CALLS[call.f]]) or 0}
 
         def answer(said: Recovering) -> dict[str, Any]:
             shown.note_marks(said.behind or ())
             return self._effects_of(partial(perform, said.call))
 
-        shown = ShownPfs(pfs, self._groups)
+        shown = ShownPfs(pfs, self._groups, with_heal=self.has_heal)
         result = self._conversations.result(RecoveryQuestion(op, arguments, shown.record()), answer)
-        shown.note_marks(result.behind)
-        pfs.tid = result.tid
+        shown.take_over(result)
         error: int = result.error
         return error
 
-    def operate(self, op: str, nodes: Nodes, cluster: Cluster, *positional: int, **named: int) -> object:
+    def operate(self, op: str, nodes: Nodes, *positional: object, **named: object) -> object:
         def answer(said: Answered) -> dict[str, Any]:
             world.note_marks(said.behind)
             return self._effects_of(partial(world.perform, said.call))
 
-        _, name_of_the_cluster, *names = _PARAMETERS[op]
-        arguments = {name_of_the_cluster: 0} | dict(zip(names, positional, strict=False)) | named
-        world = World(nodes, cluster)
-        return world.result_of(op, self._conversations.result(world.question(op, arguments), answer))
+        arguments = dict(zip(_PARAMETERS[op], positional, strict=False)) | named
+        if "needed" in arguments:  # only the plain port's own insertions know this argument of modify
+            return OPERATIONS[op](nodes, **arguments)
+        if op == "create":
+            arguments |= {"pmp": 0, "cluster": arguments.pop("supplied")}
+        world = World(nodes, op)
+        question = world.question(arguments, with_unflushed=self.has_heal)
+        return world.result_of(self._conversations.result(question, answer))

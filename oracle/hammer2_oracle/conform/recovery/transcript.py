@@ -14,8 +14,8 @@ from typing import Any, Final, NamedTuple
 from hammer2_oracle.conform.port.messages import DISK_CALLS
 from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.conform.recovery.stand_ins import replacing
-from hammer2_plain import failures, writes
-from hammer2_plain.structures import Chain
+from hammer2_plain import failures, healing, topology, writes
+from hammer2_plain.structures import ERROR_WRITES_LOST, Chain, Item, Pfs
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.program import Program, Run, Step, drawn, tid_text
 from hammer2_spec.vocabulary import BrefType, PfsType
@@ -46,7 +46,28 @@ IN_WORDS: Final = {
     "scramble": "node {0} must be marked by now, so its memory gets junk",
     "land": "the write that has timed out on node {0} lands",
     "raise_epoch": "another PFS raises the volume of node {0} to epoch {1}",
+    "replace_disk": "node {0} gets a blank disk",
+    "use_tids": "the epoch has used {0:#x} of its 2^32 tids",
+    "lock_directory": "lookup_init of directory {0}",
+    "unlock_directory": "lookup_done",
+    "peek": "lookup from key {0} to {1}, without a lock",
+    "scan_on": "next, up to key {0}",
+    "add_reference": "ref of the locked file",
+    "forget": "drop of the cluster that was kept from the last lookup",
+    "create": "create a file at key {0}",
+    "rename": "rename: attach the deleted file at key {0}",
+    "attach": "create, with the deleted file supplied, at key {0}",
+    "move": "move the file to key {1} of directory {0}",
 }
+WITH_AN_ERROR: Final = {
+    failures: ("flush", "resync", "mount"),
+    healing: ("heal",),
+    writes: ("modify", "modsync"),
+    topology: ("create", "rename", "delete", "move"),
+}
+"""The functions whose result is noted."""
+OF_CHAINS: Final = ("lock", "lookup", "next", "modify", "create", "rename", "delete")
+NOTED: Final = {"behind": "the marks become", "unflushed": "unflushed becomes", "dropped": "dropped becomes"}
 
 
 class Transcript(NamedTuple):
@@ -64,9 +85,12 @@ class _Recorder:
     def __init__(self, run: Run) -> None:
         self.events: list[str] = []
         self._depth = 0
-        nodes = run.nodes
-        for name in (*DISK_CALLS, "chain_lock", "chain_modify"):
+        self._is_in_a_chain_call = False
+        nodes = self._nodes = run.nodes
+        for name in DISK_CALLS:
             setattr(nodes, name, partial(self._call, name, getattr(nodes, name)))
+        for name in ("has_room", *(f"chain_{each}" for each in OF_CHAINS)):
+            setattr(nodes, name, partial(self._chain_call, name, getattr(nodes, name)))
         vars(nodes)["happens"] = partial(self._happens, nodes.happens)
 
     def _happens(self, happens: Callable[[Fault, int], bool], fault: Fault, slot: int) -> bool:
@@ -75,11 +99,19 @@ class _Recorder:
             self.events.append(f"  (node {slot}: {fault})")
         return does_happen
 
-    def _call(self, name: str, method: Callable[..., Any], *arguments: Any) -> Any:  # noqa: ANN401 - any method
-        if isinstance(chain := arguments[0], Chain):
-            if chain.parent is not None:  # a root has no faults in these steps
-                self.events.append(f"{name}(node {chain.hmp})")
+    def _chain_call(self, name: str, method: Callable[..., Any], *arguments: Any) -> Any:  # noqa: ANN401 - any method
+        if self._is_in_a_chain_call:  # the nodes make one call of another
             return method(*arguments)
+        chain: Chain = arguments[0].chain if isinstance(arguments[0], Item) else arguments[0]
+        numbers = [each.place for each in self._nodes.directories[chain.hmp] if each.chain is chain]
+        self.events.append(f"{name}({f'directory {numbers[0]}' if numbers else 'the file'} on node {chain.hmp})")
+        self._is_in_a_chain_call = True
+        try:
+            return method(*arguments)
+        finally:
+            self._is_in_a_chain_call = False
+
+    def _call(self, name: str, method: Callable[..., Any], *arguments: Any) -> Any:  # noqa: ANN401 - any method
         named = zip(DISK_CALLS[name], arguments, strict=True)
         words = [f"{field} {tid_text(value) if field == 'tid' else value}" for field, value in named]
         position = len(self.events)
@@ -91,27 +123,33 @@ class _Recorder:
             self.events[position] += f" = error {result}"
         return result
 
-    def function(self, name: str, function: Callable[..., int], *arguments: object, **named: object) -> int:
+    def function(self, name: str, function: Callable[..., Any], *arguments: object, **named: object) -> object:
         """Call a function of the port, and note its result, unless another of them has called it."""
         self._depth += 1
         try:
-            error = function(*arguments, **named)
+            result = function(*arguments, **named)
         except Exception:
             self.events.append(CUT_SHORT)
             raise
         finally:
             self._depth -= 1
         if self._depth == 0:
-            self.events.append(f"{name} returns {'an error' if error else 0}")
-        return error
+            error = result[0] if name == "create" else result
+            in_words = "ERROR_WRITES_LOST" if (name, error) == ("flush", ERROR_WRITES_LOST) else "an error"
+            self.events.append(f"{name} returns {in_words if error else 0}")
+        return result
 
 
-def transcribe(program: Program) -> Transcript:
-    """Take the steps that are possible, as ``Program.execute`` does."""
+def _notes_of(pfs: Pfs) -> list[str]:
+    notes = [f"{words} {sorted(getattr(pfs, name))}" for name, words in NOTED.items()]
+    return [*notes, f"is_new becomes {pfs.is_new}", f"the client's tid becomes {tid_text(pfs.tid)}"]
+
+
+def transcribe(program: Program, *, with_heal: bool) -> Transcript:
+    """Take the steps that are possible, as ``Program.execute`` does. Only a port with heal has all fields of a PFS."""
     run = Run(*program.start)
     recorder, pfs = _Recorder(run), run.nodes.pfs
-    functions = {name: getattr(failures, name) for name in ("flush", "resync", "mount")}
-    functions |= {name: getattr(writes, name) for name in ("modify", "modsync")}
+    functions = {name: getattr(module, name) for module, names in WITH_AN_ERROR.items() for name in names}
     steps = {}
     # The contracts of the plain port make calls of their own.
     with replacing({each: partial(recorder.function, name, inspect.unwrap(each)) for name, each in functions.items()}):
@@ -120,16 +158,14 @@ def transcribe(program: Program) -> Transcript:
                 continue
             recorder.events = []
             steps[position] = step, recorder.events
-            marks, tid = (set(), 0) if step.name == "restart" else (set(pfs.behind), pfs.tid)
+            before = _notes_of(Pfs([], 0) if step.name == "restart" else pfs)
             try:
                 run.take(step.name, *step.arguments, faults=step.faults)
             except Exception as error:  # noqa: BLE001 - the theorem fails with any exception
                 return Transcript(steps, run, error)
             finally:
-                if pfs.behind != marks:
-                    recorder.events.append(f"the marks become {sorted(pfs.behind)}")
-                if pfs.tid != tid:
-                    recorder.events.append(f"the client's tid becomes {tid_text(pfs.tid)}")
+                notes = [note for note in _notes_of(pfs) if note not in before]
+                recorder.events += [note for note in notes if with_heal or note.startswith("the ")]
     return Transcript(steps, run, None)
 
 
@@ -146,11 +182,11 @@ def compared(of_the_port: Transcript, of_the_plain_port: Transcript, groups: Gro
     yield from LEGEND
     differences = []
     for number, (position, (step, events)) in enumerate(of_the_port.steps.items(), 1):
-        yield f"{number}. {IN_WORDS.get(step.name, step.name).format(*step.arguments)}"
+        yield f"{number}. {_in_words(step)}"
         _, others = of_the_plain_port.steps.get(position, (step, []))
         yield from (f"   {line}" for line in ndiff(others, events[:MAX_EVENTS]) if line[0] != "?")
         if CUT_SHORT not in events and _effects(events) != _effects(others):
-            differences.append((number, _effects(events), _effects(others)))
+            differences.append((f"{number} ({_in_words(step)})", _effects(events), _effects(others)))
     yield "It ends in this state:"
     yield from drawn(of_the_port.run.client)
     if not any(CUT_SHORT in events for _, events in of_the_port.steps.values()):
@@ -160,6 +196,12 @@ def compared(of_the_port: Transcript, of_the_plain_port: Transcript, groups: Gro
         for who, only in (("this port", own - plain), ("the plain port", plain - own)):
             if only:
                 yield f"  only {who}: {'; '.join(only)}"
+
+
+def _in_words(step: Step) -> str:
+    if step.name == "look_up" and step.arguments:
+        return "lookup from key {} to {}".format(*step.arguments)
+    return IN_WORDS.get(step.name, step.name).format(*step.arguments)
 
 
 def _wrong_marks(run: Run) -> Iterator[str]:
@@ -174,5 +216,5 @@ def _effects(events: list[str]) -> Counter[str]:
     return Counter(
         re.sub(r"source \d, ", "", event)
         for event in events
-        if not (event.startswith(("root_tid", "volume_tid", "retire", " ")) or " = error " in event)
+        if not (event.startswith(("root_tid", "volume_tid", "retire", "has_room", " ")) or " = error " in event)
     )

@@ -124,20 +124,21 @@ def run_search(
     return f"Searched in every order, on one file{stored}: {_explored(searches, count)}"
 
 
-def search_directories(clusters: tuple[str, ...], bound: Bound) -> str:
-    """Search the directories of some clusters."""
-    explored = _explored({roles: DirectorySearch(roles, bound) for roles in clusters}, lambda: None)
+def search_directories(clusters: tuple[str, ...], bound: Bound, count: Callable[[], None] = lambda: None) -> str:
+    """Search the directories of some clusters, and call ``count`` for each state."""
+    explored = _explored({roles: DirectorySearch(roles, bound) for roles in clusters}, count)
     bounds = f"{counted(bound.steps, 'step')} and {counted(bound.faults, 'fault')}"
     return f"Searched in two directories, up to {bounds}: {explored}"
 
 
-def sweep_healing(clusters: tuple[str, ...]) -> str:
-    """Run the programs of sweep.py."""
+def sweep_healing(clusters: tuple[str, ...], count: Callable[[], None] = lambda: None) -> str:
+    """Run the programs of sweep.py, and call ``count`` after each."""
     programs = [program for roles in clusters for program in sweep.programs(roles)]
     with without_the_contracts_of_the_vote():
         for program in programs:
             if error := program.execute()[1]:
                 raise broken_by(program, error)
+            count()
     return f"Swept heal with lasting faults: {len(programs):,} runs on {', '.join(clusters)}"
 
 

@@ -41,8 +41,6 @@ class Fault(StrEnum):
 FAULTS = tuple(Fault)
 OF_ONE_FILE = FAULTS[: FAULTS.index(Fault.COPY_REPLY)]
 """The first group. With only these, the search of one file reaches a fixed point."""
-OF_ANY_PORT = FAULTS[: FAULTS.index(Fault.BLANK)]
-"""The first two groups, which ``conform`` has."""
 
 
 class Faults:

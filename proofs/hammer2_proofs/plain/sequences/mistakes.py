@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import DIRECTORIES, KINDS, Place
+from hammer2_proofs.plain.sequences.media import DIRECTORIES, EPOCH, KINDS, Place
 from hammer2_proofs.plain.sequences.steps import PARAMETERS
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER
 
@@ -17,6 +17,7 @@ FORMS: Final[dict[str, list[list[str]]]] = {
     "restart": [[]],
     "stop": [["node"]],
     "revive": [["node"]],
+    "use_tids": [["count"]],
 }
 """The parameters with which ``Run.take`` accepts each step."""
 KINDS_OF_FAULTS: Final = frozenset(Fault)
@@ -46,6 +47,7 @@ def require_step(name: str, arguments: Sequence[int], slots: range, places: Sequ
     allowed: dict[str, Sequence[int]] = {"node": slots, "number": DIRECTORIES, "front": range(256), "back": range(256)}
     allowed["absent"] = allowed["asked"] = range(1 << len(slots))
     allowed["after_a_restart"] = allowed["is_stored"] = (False, True)
+    allowed["count"] = range(EPOCH)
     allowed["key"] = sorted({place.key for place in places})
     for parameter, argument in zip(forms[0], arguments, strict=True):
         if not isinstance(argument, int):

@@ -133,6 +133,8 @@ class Run:
         require_step(name, arguments, self.nodes.slots, self.nodes.places)
         if name == "restart" or (name == "look_up" and not arguments):
             return self.client.directory is None and self.client.file is None
+        if name == "use_tids":
+            return self.client.writers() != set() and not self.client.is_soft and self.client.flushes <= arguments[0]
         return is_possible(self.client, name, *arguments)
 
     def take(self, name: str, *arguments: int, faults: Plan = ()) -> None:
@@ -142,6 +144,7 @@ class Run:
         possible now does nothing; ``allows`` tells. A write takes the two bytes of a content, or else the next content.
         ``look_up`` without a range of keys locks the root, looks up key 0, and unlocks the root.
         ``restart`` is the mount after a restart. After ``stop``, a node is down until ``revive``.
+        ``use_tids`` acts as if the epoch had had so many flushes, of which the skipped ones had nothing to store.
 
         A fault is (node, kind, n), and comes the nth time that the step could give that node that kind. faults.py has
         the kinds. While a directory is locked, searched or changed, a node "disconnects in a directory call".
@@ -157,6 +160,9 @@ class Run:
                 self._step("disconnect", node)
             case "revive", (node,):
                 self.nodes.down.discard(node)
+            case "use_tids", (count,):
+                self.nodes.pfs.tid += count - self.nodes.pfs.tid % EPOCH
+                self.client.flushes = count
             case "restart" | "mount", ():
                 self._step("mount", name == "restart", 0)
             case "mount", (after_a_restart,):

@@ -1,13 +1,19 @@
-"""Call ``heal`` after each way in which a flush can end, while each minority of the nodes has each lasting fault."""
+"""Call ``heal`` after each way in which a flush can end, while each minority of the nodes has each lasting fault.
+
+On up to three nodes, also call it late in an epoch, and on new disks.
+"""
 
 from collections.abc import Iterator
 from itertools import combinations, product
 from typing import Final
 
 from hammer2_proofs.plain.sequences.faults import Fault
+from hammer2_proofs.plain.sequences.media import EPOCH
 from hammer2_proofs.plain.sequences.program import Plan, Program, Step
+from hammer2_spec.vocabulary import MAXCLUSTER
 
 LASTING: Final = (Fault.FLUSH, Fault.COPY, Fault.REMOUNT, Fault.PROMISE, Fault.RESTAMP, Fault.RESTAMP_REPLY, Fault.HANG)
+USED_TIDS: Final = (EPOCH // 2 - 1, EPOCH // 2, EPOCH - 2 * MAXCLUSTER - 1, EPOCH - 4, EPOCH - 2, EPOCH - 1)
 WRITE: Final = (Step("look_up"), Step("write"), Step("unlock"))
 SEQUEL: Final = (Step("flush"), Step("restart"))
 
@@ -24,6 +30,28 @@ def programs(roles: str) -> Iterator[Program]:
     for newest, broken in cases:
         for outage, faults in product(_outages(nodes, newest), _lasting_faults(nodes, broken)):
             yield Program((roles,), (*outage, Step("heal", (), faults), *SEQUEL))
+    if len(nodes) <= 3:
+        yield from _on_new_disks(roles)
+    if len(nodes) <= 3 and "M" in roles:
+        yield from _late_in_an_epoch(roles)
+
+
+def _on_new_disks(roles: str) -> Iterator[Program]:
+    """All disks but at most one are blank, with or without a restart. One node may answer only after the first call."""
+    nodes = range(len(roles))
+    for kept, late, start in product([None, *nodes], [None, *nodes], ("restart", "heal")):
+        replaced = [Step("replace_disk", (node,)) for node in nodes if node != kept]
+        faults = () if late is None else ((late, Fault.REMOUNT.value, 1),)
+        first = (Step("restart"), *replaced, Step(start, (), faults))
+        yield Program((roles,), (*first, Step("heal"), Step("lock_directory", (0,)), Step("create", (1,))))
+
+
+def _late_in_an_epoch(roles: str) -> Iterator[Program]:
+    """A write is not yet flushed, and some nodes are marked. They work again, or they stay down."""
+    nodes = range(len(roles))
+    for count, gone, name in product(USED_TIDS, range(len(nodes)), ("disconnect", "stop")):
+        outage = [Step(name, (node,)) for node in nodes[:gone]]
+        yield Program((roles,), (*WRITE, Step("use_tids", (count,)), *outage, Step("heal"), Step("heal"), *SEQUEL))
 
 
 def _outages(nodes: range, newest: tuple[int, ...]) -> Iterator[tuple[Step, ...]]:

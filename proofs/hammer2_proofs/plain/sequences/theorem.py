@@ -62,7 +62,7 @@ class Client:
     """A client of two directories. The nodes are masters and slaves, or else soft masters and soft slaves."""
 
     demands_reports = True
-    """Whether a flush must report dropped writes, and a resync that it has copied nothing. ``conform`` asks neither."""
+    """Whether a flush must report dropped writes, and a resync that it has copied nothing. They come with heal."""
 
     def __init__(self, nodes: Nodes, roles: list[int], nmasters: int) -> None:
         self.nodes: Any = nodes  # it has only those calls of Below that the steps make

@@ -16,7 +16,7 @@ from hammer2_spec.original.effects.entry import Old
 from hammer2_spec.original.effects.modifying import has_the_edit
 from hammer2_spec.original.effects.topology import Created, creations
 from hammer2_spec.original.effects.verdicts import has_true_synced_flags
-from hammer2_spec.original.effects.writing import modified_parents, taking_slots
+from hammer2_spec.original.effects.writing import disconnected, modified_parents, taking_slots
 from hammer2_spec.original.quorum_rules import type_in
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, PfsType
 
@@ -73,6 +73,13 @@ def _after_a_write(types: Sequence[int], before: frozenset[int], took: set[int],
     return frozenset(expected)
 
 
+def _disconnected_first(old: Old) -> set[int]:
+    """Return the nodes that have gone before the last `chain_modify` has returned."""
+    calls = old.entry.calls("disconnect", "modify")
+    last = max((number for number, call in enumerate(calls) if call.name == "modify"), default=0)
+    return {call.target for call in calls[:last] if call.name == "disconnect"}
+
+
 def _are_exact(
     cluster: ClusterView, took: set[int], damaged: set[int], old: Old, cparent: ClusterView | None = None
 ) -> Holds:
@@ -81,7 +88,8 @@ def _are_exact(
         return True
     modified = modified_parents(cparent, old)
     failed = {slot for slot, call in modified.items() if call.has_failed}
-    before = _after_a_write(cluster.pmp.pfs_types, old.marks.slots, modified.keys() - failed, failed)
+    before = old.marks.slots | _disconnected_first(old)
+    before = _after_a_write(cluster.pmp.pfs_types, before, modified.keys() - failed, failed) | disconnected(old)
     expected = _after_a_write(cluster.pmp.pfs_types, before, took, damaged)
     if set(cluster.pmp.behind) == expected:
         return True
@@ -91,6 +99,8 @@ def _are_exact(
         why = "the write stands on no unmarked node, so only a damaged node is marked"
     when = "once the parent was modified" if modified else "before"
     facts = f"{set_text(before)} were marked {when}, and {set_text(damaged)} are damaged"
+    if gone := disconnected(old):
+        facts += f"; the marks of {set_text(gone)} come from a disconnect during the call, and must be kept"
     allowed = f"{set_text(expected)}: {why}; {facts}"
     return Breach(Stage.MARKS, "the set of marked nodes", set_text(cluster.pmp.behind), allowed)
 
@@ -112,7 +122,7 @@ def exactly_the_nodes_that_lack_the_write_are_marked(
     """The rule of the marks holds for a write that fails too.
 
     A node is damaged if its call has given the member or its parent an error. A rename or a deletion that was merely
-    not done has damaged nothing.
+    not done has damaged nothing. A node that disconnects during the call counts as marked before it.
     """
     damaged = _damaged_slots(cluster, OLD)
     return _are_exact(cluster, taking_slots(cluster, OLD) - damaged, damaged, OLD, cparent)

@@ -54,9 +54,14 @@ def modified_parents(cparent: ClusterView | None, old: Old) -> dict[int, Call]:
     return {slot: calls[chain] for slot, chain in members.items() if chain in calls}
 
 
+def disconnected(old: Old) -> set[int]:
+    """Return the nodes that have gone during the operation. It may write to them afterwards, or leave them out."""
+    return {call.target for call in old.entry.calls("disconnect")}
+
+
 def still_able(on: RunnerView, cparent: ClusterView | None, old: Old) -> set[int]:
     """Return the slots of ``OLD.able`` in which the parent has stayed writable, unless the write is then hopeless."""
-    failed = {slot for slot, call in modified_parents(cparent, old).items() if call.has_failed}
+    failed = {slot for slot, call in modified_parents(cparent, old).items() if call.has_failed} | disconnected(old)
     able = set(old.able) - failed
     may_stop = failed or on.semantics.withheld_writes
     return set() if cparent is not None and may_stop and not are_enough(on, cparent, able) else able

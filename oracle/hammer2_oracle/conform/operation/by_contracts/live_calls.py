@@ -60,6 +60,7 @@ class LiveCalls:
         self.recording: Final = Recording(self.model)
         self.log: Final = CallLog(cast(ChainLayer, self.recording))
         self.on: Final = Sequential(cast(ChainLayer, self.log), semantics)
+        self.model.note_disconnect = lambda slot: self.log.calls.append(Call("disconnect", slot))
         self.notices: Final = Notices()
         self.answered: Final[list[records.AnyCall]] = []
         """The calls with their effects."""

@@ -8,12 +8,13 @@ from typing import Final
 
 from hammer2_cluster.original.objects import Chain
 from hammer2_oracle.conform.operation.case import ChainLayerState, ModelledCase, world_of
+from hammer2_oracle.conform.operation.outages import ModelWithOutages
 from hammer2_oracle.conform.operation.worlds import with_distinct_ends
 from hammer2_proofs.original.operations.answers import NamedAnswers
-from hammer2_proofs.original.operations.chain_model import Model, Node, NodeSpec
+from hammer2_proofs.original.operations.chain_model import Node, NodeSpec
 
 
-class RebuiltModel(Model):
+class RebuiltModel(ModelWithOutages):
     """The model at the start of a case."""
 
     def __init__(self, case: ModelledCase) -> None:
@@ -29,6 +30,7 @@ class RebuiltModel(Model):
         self.pfs = self.world.pmps[0] if len(self.world.pmps) > 1 else None
         self.shared = {self.chains[number] for number in case.layer.shared}
         self.unwritten = {self.chains[number] for number in case.layer.unwritten}
+        self.outages = case.layer.outages
         self.nodes = [self._node_with(self.chains[root], case.layer) for root in case.layer.roots]
 
     def _node_with(self, root: Chain, layer: ChainLayerState) -> Node:

@@ -120,7 +120,7 @@ class Performance:
             if not answer:
                 found = "of a shape that this clause cannot read"
                 return broken(clause_of(rule), "the reply", found, "as the clause says")
-        if late := self.below.notices.late_mark(self._question, done):
+        if late := self.below.notices.late_mark(self._question, done, self.below.answered):
             subject = f"at chain_unlock(chain {late.chain}), the set of marked nodes"
             return broken(MARK_FIRST, subject, late.shown, f"{late.due}, which adds the node of that member")
         return None
@@ -168,6 +168,8 @@ class Performance:
             self.edits[number] = change, chain.data
 
         others = self._marks_and_inodes()
+        for pfs, record in zip(model.world.pmps, given.pmps, strict=True):  # a port may have lost a disconnect
+            pfs.behind = set(record.behind or ())
         stated = given.clusters | (state.clusters or {})
         clusters = {number: record for number, record in stated.items() if number in model.clusters}
         model.world.become(records.State(clusters, chains=changes.chains, behind=changes.behind))
