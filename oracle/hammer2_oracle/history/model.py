@@ -136,6 +136,8 @@ class History:
     """The value of every key before the first operation."""
     misordered: tuple[int, int] | None = field(default=None, init=False)
     """Two lines of the file, an invocation and a completion, that its field ``time`` puts in the other order."""
+    unreadable_time: int | None = field(default=None, init=False)
+    """The first line whose ``time`` could affect the verdict, and cannot be read."""
 
     def __post_init__(self) -> None:
         _value(self.initial)

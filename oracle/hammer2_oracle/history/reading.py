@@ -100,6 +100,7 @@ def read_history(
             raise Unreadable(file.file, place, None, cause) from None
         if isinstance(event, dict) and "time" in event and not history.misordered:
             history.misordered = times.contradiction(event, line)
+    history.unreadable_time = times.first_unreadable
     for line, _ in events:
         raise Unreadable(file.file, line, None, f"more than {EVENT_LIMIT:,} events; split the history by key")
     if not history.operations:
@@ -113,11 +114,15 @@ class _Times:
     def __init__(self) -> None:
         self._latest = dict.fromkeys(("invocation", "completion"), (-math.inf, 0))
         """The highest time so far, with its line."""
+        self.first_unreadable: int | None = None
 
     def contradiction(self, event: dict[str, Any], line: int) -> tuple[int, int] | None:
         """Note a valid event. Return an earlier line and this one, if their times have the other order."""
+        if event["time"] is None or event["type"] == "info" or event["process"] == NEMESIS:
+            return None
         time = _as_number(event["time"])
-        if time is None or event["type"] == "info" or event["process"] == NEMESIS:
+        if time is None or time != time:  # noqa: PLR0124 - NaN, and an integer may be too large for isnan
+            self.first_unreadable = self.first_unreadable or line
             return None
         own, other = ("invocation", "completion") if event["type"] == "invoke" else ("completion", "invocation")
         self._latest[own] = max(self._latest[own], (time, line))

@@ -19,6 +19,7 @@ from msgspec import UNSET, structs
 
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.conform.operation.generation import every_case, random_cases
+from hammer2_oracle.conform.operation.outage_cases import WORLDS, outage_cases
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.decision.record import Vector, vector
 from hammer2_oracle.operations import record as records
@@ -154,7 +155,7 @@ class _ScriptWithoutMarks(Script):
 
 
 def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[records.Trace]:
-    """Return runs of programs that each add a feature, then the random calls that ``conform`` makes."""
+    """Return runs of programs that each add a feature, then the outages and the random calls that ``conform`` makes."""
     random = Random(seed)  # noqa: S311 - reproducible, not secret
     seen: set[object] = set()
     kept = []
@@ -168,6 +169,7 @@ def operation_traces(semantics: Semantics, size: Size, seed: int) -> list[record
             if new and whole and not any(map(_passes_one_cluster_twice, trace.steps)):
                 seen |= new
                 kept.append(trace)
+    kept += single_steps(outage_cases(semantics, worlds=WORLDS[:1] if size == "quick" else WORLDS), semantics)
     drawn = single_steps(random_cases(semantics, EXAMPLES, seed), semantics)
     kept += islice(drawn, QUICK_STEPS if size == "quick" else None)
     kept += adding_branches(kept, semantics, drawn)

@@ -40,6 +40,7 @@ from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
 from hammer2_spec.upstream.vote.calls import Call, Result
 from hammer2_spec.upstream.vote.notation import RANGES
+from hammer2_spec.vocabulary import BrefType
 
 type Case = Call | Configuration
 """An input, with concrete or symbolic fields."""
@@ -48,6 +49,12 @@ type Variables = Mapping[str, int | Bits]
 """The values of the global variables during a call."""
 
 CHAIN_MEMBERS: Final = {"key": "bref.key", "keybits": "bref.keybits", "type": "bref.type", "tid": "bref.modify_tid"}
+UNMARKED: Final[dict[str, Word]] = {
+    "flags": {0: True},
+    "bref.type": {int(BrefType.INODE): True},
+    "parent": {None: True},
+}
+"""The further members that a repaired resolve reads: each chain is an inode without CHAIN_DAMAGED."""
 ASSERTED: Final = Outcome.KKASSERT_L408
 """The outcome of any failed assertion in a port of resolve, whose line numbers are its own."""
 
@@ -97,6 +104,8 @@ class Function:
         except RecursionError:
             reason = "a declaration or statement is nested too deeply, or refers to itself"
             raise Unsupported(str(source), reason) from None
+        self.reads_marks = decision == "resolve" and self.unit.uses_member("behind")
+        """Whether it is a port with marked_nodes. The reference's inputs have no marks, so neither do its own."""
         self._require_signature()
         self.check_null = self._check_null() if decision == "check" else 0
         """The flag that the port's callers pass for the end of a scan."""
@@ -276,10 +285,12 @@ class _Caller:
         pfs = self._new("pmp", pmp.type)
         self._set(pmp, _pointer(pfs, masters.none))
         self._set(self._part(pfs, "pfs_nmasters"), _input(0 if masters.value is None else masters.value, "nmasters"))
+        if self._function.reads_marks:
+            self._set(self._part(pfs, "behind"), {0: True})
         self._set(self._part(self._cluster, "nchains"), {len(slots): True})
         self._set(self._part(self._cluster, "error"), BLANK, output=True)
         for unused in self._elements_from(self._part(pfs, "pfs_types"), len(slots)):
-            self._set(unused, BLANK)
+            self._set(unused, {0: True} if self._function.reads_marks else BLANK)  # F44 counts the nodes of the PFS
         for unused in self._elements_from(self._part(self._cluster, "array"), len(slots)):
             for member in ("chain", "flags", "error"):
                 self._set(self._part(unused, member), BLANK)
@@ -339,7 +350,7 @@ class _Caller:
         self._fill(case.slots, case.pfs_nmasters)
         for i, slot in enumerate(case.slots):
             fields = {"bref.mirror_tid": _input(slot.tid, "tid"), "error": _input(slot.error, "error")}
-            chain = self._chain(f"chain{i}", i, fields)
+            chain = self._chain(f"chain{i}", i, fields | UNMARKED if self._function.reads_marks else fields)
             self._set(self._part(self._cluster, "array", i, "chain"), _pointer(chain, negation(slot.present)))
         self._chain("the previous focus", FOREIGN, {})
         focus = words.word((to, equal(case.prior, slot)) for to, slot in [(None, None), *self._chains.items()])

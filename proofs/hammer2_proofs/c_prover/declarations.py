@@ -305,6 +305,10 @@ class Unit:
             self._parsed[f"struct {tag}", name] = next((node for node in nodes if node.name == name), None)
         return self._parsed[f"struct {tag}", name]
 
+    def uses_member(self, name: str) -> bool:
+        """Return whether the code that was translated so far names such a member of any structure."""
+        return any(key[0].startswith("struct ") and key[1] == name and node for key, node in self._parsed.items())
+
     def members(self, tag: str) -> list[str]:
         """Name the members of a structure, in order."""
         return [name for item in self._member_declarations(tag) for name in dict(declared(item)) or ["(unnamed)"]]

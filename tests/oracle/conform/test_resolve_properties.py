@@ -9,9 +9,9 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE
+from hammer2_oracle.conform.plan import Plan
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.conform.resolve import campaigns
-from hammer2_oracle.conform.run import Plan
 from hammer2_oracle.conform.vote.baseline import Baseline
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_spec.original.decision.configuration import Configuration

@@ -17,9 +17,9 @@ from hammer2_oracle.cli.reports.conform import Outputs, deliver
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS
 from hammer2_oracle.conform.output import vote_report
 from hammer2_oracle.conform.output.divergence import VoteDivergence
+from hammer2_oracle.conform.plan import Plan
 from hammer2_oracle.conform.port.examination import Examination, GivenUp, Skipped
 from hammer2_oracle.conform.port.implementation import ProtocolError, ProtocolErrorKind
-from hammer2_oracle.conform.run import Plan
 from hammer2_oracle.conform.vote import checker as votes
 from hammer2_oracle.conform.vote.baseline import Baseline
 from hammer2_oracle.conform.vote.checker import (

@@ -65,6 +65,12 @@ class Histories:
             self.restrictions.append(unless_accepted(what, Gap.UNANSWERED, self.accept))
         if history.misordered:
             self.restrictions.append(self._about_the_times(lines.file, *history.misordered))
+        elif history.unreadable_time:
+            what = (
+                f"the time in line {history.unreadable_time:,} of {lines.file} is neither a number nor an ISO 8601 "
+                "timestamp, so nothing shows that the lines are in real-time order"
+            )
+            self.restrictions.append(unless_accepted(what, Gap.UNREADABLE_TIMES, self.accept))
         self.scopes.append(scope.Scope.of(lines.file, history))
         verdict = Verdict(None)
         shown = 0

@@ -15,10 +15,10 @@ from hammer2_oracle.terminal.restrictions import Gap, Restriction, is_most, unle
 class OperationCounts:
     """Counts the cases that could have failed a port. Those in which the original asserts could not."""
 
-    def __init__(self, port: Introduction) -> None:
+    def __init__(self, port: Introduction, expected: Collection[str] = OPERATIONS) -> None:
         self._is_declared = bool(port.operations)
         self.implemented: Final = port.implemented
-        self.results: Final = {name: Counter[CaseResult]() for name in OPERATIONS}
+        self.results: Final = {name: Counter[CaseResult]() for name in expected}
         self._unshown: Final[dict[Gap, set[str]]] = {}
         """The operations in which each kind of notice was missing."""
 
@@ -34,16 +34,20 @@ class OperationCounts:
         """The operations without an agreeing case."""
         return [name for name, counts in self.results.items() if not counts[CaseResult.AGREES]]
 
-    def restrictions(self, accepted: Collection[str]) -> Iterator[Restriction]:
-        """Name the unchecked operations. A port that declares its operations must skip none of them."""
+    def unshown(self, accepted: Collection[str]) -> Iterator[Restriction]:
+        """Name the notices that the port has not sent."""
         for gap, names in self._unshown.items():
             yield unless_accepted(f"{UNSHOWN[gap]} was not checked in {', '.join(sorted(names))}", gap, accepted)
-        skipped = [name for name in self.implemented if self.results[name][CaseResult.SKIPPED]]
+
+    def restrictions(self, accepted: Collection[str]) -> Iterator[Restriction]:
+        """Name the unchecked operations. A port that declares its operations must skip none of them."""
+        yield from self.unshown(accepted)
+        skipped = [name for name, counts in self.results.items() if counts[CaseResult.SKIPPED]]
         if self._is_declared and skipped:
             yield unless_accepted(f"declared operations were skipped: {', '.join(skipped)}", Gap.SKIPPED, accepted)
         elif partly := [name for name in skipped if name not in self.unchecked]:
             yield Restriction(f"operations that were skipped in part: {', '.join(partly)}")
         if unchecked := self.unchecked:
-            what = f"{len(unchecked)} of {len(OPERATIONS)} operations had no agreeing case: {', '.join(unchecked)}"
-            is_mostly_skipped = is_most(len({*skipped} & {*unchecked}), len(OPERATIONS))
+            what = f"{len(unchecked)} of {len(self.results)} operations had no agreeing case: {', '.join(unchecked)}"
+            is_mostly_skipped = is_most(len({*skipped} & {*unchecked}), len(self.results))
             yield unless_accepted(what, Gap.SKIPPED, accepted) if is_mostly_skipped else Restriction(what)

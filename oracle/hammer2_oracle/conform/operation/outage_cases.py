@@ -4,7 +4,7 @@ A node disconnects in its own call, or in that of a later node. If it went earli
 leave it out, so the exact comparison would have no right answer. The sequences of the recovery have that order too.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from itertools import product
 from random import Random
@@ -52,12 +52,16 @@ ATTEMPTS: Final = 12
 
 
 def outage_cases(
-    semantics: Semantics, operations: Collection[str] = CALLS, *, with_disconnects: bool = True
+    semantics: Semantics,
+    operations: Collection[str] = CALLS,
+    *,
+    with_disconnects: bool = True,
+    worlds: Sequence[World] = WORLDS,
 ) -> Iterator[ModelledCase]:
     """Yield the cases of these operations. Only a port with the recovery can be told of a disconnect."""
     if not keeps_one_file(semantics):
         return
-    for world, (operation, calls) in product(WORLDS, WRITES.items()):
+    for world, (operation, calls) in product(worlds, WRITES.items()):
         for outage in (each for call in calls for each in _outages(world, call)) if operation in operations else ():
             if with_disconnects or not outage.disconnects:
                 yield from _cases_that_meet(outage, operation, world, semantics)

@@ -13,7 +13,7 @@ from hammer2_oracle.conform.operation.by_contracts.checker import is_specified, 
 from hammer2_oracle.conform.operation.checker import judge_performance
 from hammer2_oracle.conform.operation.directed import directed_cases
 from hammer2_oracle.conform.operation.generation import cases_with_faults, fault_free_cases
-from hammer2_oracle.conform.run import Plan
+from hammer2_oracle.conform.plan import Plan
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_plain import vote
 from hammer2_proofs.engines.mutation.injection import read_bugs

@@ -7,7 +7,7 @@ import pytest
 from hammer2_oracle.conform.operation import generation
 from hammer2_oracle.conform.operation.generation import fault_free_cases, random_cases
 from hammer2_oracle.conform.operation.hypotheses import right_for
-from hammer2_oracle.conform.run import Plan
+from hammer2_oracle.conform.plan import Plan
 from hammer2_oracle.operations.record import OPERATIONS, ChainDelete, Flush
 from hammer2_oracle.vectors.branches import described, every_way, reasons
 from hammer2_proofs.original.operations.probes import note_ways
