@@ -1,9 +1,9 @@
 //! Connects a Rust port of the `repaired` algorithm to `hammer2-cluster conform`. It needs only the standard library.
 //!
-//! Implement any part of [`Port`], list that part in its two constants, and call [`serve`]. port.rs is an example:
+//! Implement any part of [`Port`], list that part in its constants, and call [`serve`]. port.rs is an example:
 //!
 //! ```text
-//! cargo build --release && hammer2-cluster conform --properties-only -- target/release/port
+//! cargo build --release && hammer2-cluster conform --properties-only --accept partial -- target/release/port
 //! ```
 //!
 //! The names are those of the plain port, which `hammer2-cluster harness plain DIR` writes. A port reaches the other
@@ -165,6 +165,12 @@ pub struct Pfs {
     pub behind: Cell<Slots>,
     /// The tid of the last flush.
     pub tid: Cell<u64>,
+    /// The nodes with accepted writes that no quorum has stored.
+    pub unflushed: Cell<Slots>,
+    /// Those whose writes a mount has dropped, until `flush` has reported that.
+    pub dropped: Cell<Slots>,
+    /// Whether this client has found the disks of all masters and slaves blank.
+    pub is_new: Cell<bool>,
 }
 
 /// The description of a block, which covers 2 ** keybits keys. Its mirror_tid is its version.
@@ -301,6 +307,8 @@ pub trait Below {
     fn chain_create(&self, parent: &Item, child: &Item, pmp: Option<&Pfs>, element: Element, flags: u32) -> i32;
     fn chain_rename(&self, parent: &Item, chain: &Chain, flags: u32, bref: Option<Blockref>);
     fn chain_delete(&self, parent: &Chain, chain: &Chain, flags: u32);
+    /// Reserve space on a chain's node for one write. Return whether there is enough.
+    fn has_room(&self, chain: &Chain, is_delete: bool) -> bool;
     fn chain_modify(&self, chain: &Chain, flags: u32);
     fn chain_resize(&self, ip: Option<&Inode>, parent: &Chain, chain: &Chain, nradix: i32, flags: u32);
     fn flush(&self, chain: &Chain);
@@ -357,12 +365,16 @@ macro_rules! optional {
     )*};
 }
 
-/// The 33 operations and the recovery. An `i32` that a function returns is an error or 0.
+/// The 33 operations, `move` and the recovery. An `i32` that a function returns is an error or 0.
 pub trait Port {
     /// The operations to test, such as `&["lock", "ref"]`. With `"resolve"`, the vote also gets every small cluster.
     const OPERATIONS: &'static [&'static str];
     /// Whether to test `disconnect`, `flush`, `resync` and `mount`.
     const HAS_RECOVERY: bool;
+    /// Whether to test `move`, in the sequences of the recovery.
+    const HAS_MOVE: bool = false;
+    /// Whether to test `heal`, blank disks and the report of dropped writes.
+    const HAS_HEAL: bool = false;
 
     optional! {
         // vote.py and locking.py
@@ -383,11 +395,12 @@ pub trait Port {
             below: &dyn Below, ip: Option<&Inode>, cparent: &Cluster, cluster: &Cluster, nradix: i32, flags: u32
         ) -> i32;
 
-        // failures.py
+        // failures.py and healing.py
         fn disconnect(pfs: &Pfs, slot: usize);
         fn flush(disks: &dyn Disks, pfs: &Pfs, is_soft: bool) -> i32;
         fn resync(disks: &dyn Disks, pfs: &Pfs, slot: usize) -> i32;
         fn mount(disks: &dyn Disks, pfs: &Pfs, is_soft: bool) -> i32;
+        fn heal(disks: &dyn Disks, pfs: &Pfs, is_soft: bool) -> i32;
 
         // lookups.py and ascent.py
         fn lookup_init(below: &dyn Below, cparent: &Cluster, flags: u32) -> Option<Rc<Cluster>>;
@@ -408,6 +421,9 @@ pub trait Port {
         /// Only the key and the keybits of `bref` count.
         fn rename(below: &dyn Below, cparent: &Cluster, cluster: &Cluster, flags: u32, bref: Option<Blockref>) -> i32;
         fn delete(below: &dyn Below, cparent: Option<&Cluster>, cluster: &Cluster, flags: u32) -> i32;
+        fn r#move(
+            below: &dyn Below, source: &Cluster, target: &Cluster, cluster: &Cluster, flags: u32, bref: Blockref
+        ) -> i32;
         fn snapshot(below: &dyn Below, cluster: &Cluster, name: &str) -> i32;
         fn load_async(below: &dyn Below, cluster: &Rc<Cluster>, callback: Callback, ptr: usize) -> Rc<Iocb>;
 
@@ -462,9 +478,11 @@ fn introduction<P: Port>(name: &str, version: &str) -> Json {
         ("operations", has_operations),
         ("recovery", P::HAS_RECOVERY),
     ];
-    let parts: Json = parts.into_iter().filter_map(|(part, is_offered)| is_offered.then_some(part)).collect();
+    let capabilities = [("move", P::HAS_MOVE), ("heal", P::HAS_HEAL)];
+    let offered = |all: &[(&str, bool)]| all.iter().filter_map(|&(name, has)| has.then_some(name)).collect::<Json>();
     let port = object! {
-        "protocol": 1, "language": "Rust", "name": name, "version": version, "semantics": "repaired", "parts": parts
+        "protocol": 1, "language": "Rust", "name": name, "version": version, "semantics": "repaired",
+        "parts": offered(&parts), "capabilities": offered(&capabilities)
     };
     match has_operations {
         true => port.with(object! {"operations": P::OPERATIONS.iter().copied().collect::<Json>()}),
@@ -477,12 +495,17 @@ fn answer<P: Port + 'static>(run: i128, request: &Json) -> Json {
         let world = World::read(&operation["world"]);
         let oracle = Rc::new(Oracle::<P> { run, world, reads: RefCell::default(), port: std::marker::PhantomData });
         let result = oracle.perform(operation["op"].text(), &operation["args"]);
-        let reply = object! {"outcome": "ok", "state": oracle.world.state()};
+        let mut reply = object! {"outcome": "ok", "state": oracle.world.state()};
+        if operation["world"].find("unflushed").is_some() {
+            reply = reply.with(object! {"unflushed": oracle.world.pmps.at(&0.into()).unflushed.get()});
+        }
         reply.with(result.map_or(object! {}, |result| object! {"result": result}))
     } else if let Some(recovery) = request.find("recovery") {
         let pfs = read_pfs(&recovery["pfs"]);
         let error = Nodes { run, pfs: &pfs, disconnect: P::disconnect }.recover::<P>(recovery);
-        object! {"error": error, "behind": pfs.behind.get(), "tid": pfs.tid.get()}
+        object! {"error": error, "behind": pfs.behind.get(), "tid": pfs.tid.get()}.with(object! {
+            "unflushed": pfs.unflushed.get(), "dropped": pfs.dropped.get(), "is_new": pfs.is_new.get()
+        })
     } else {
         request["resolve"].items().iter().map(decide::<P>).collect()
     }
@@ -504,7 +527,8 @@ fn decide<P: Port>(question: &Json) -> Json {
     cluster.flags.set(question["f"].number() as u32);
     cluster.focus.set(question["p"].index());
     cluster.error.set(99); // resolve must overwrite it
-                           // An error would fail all cases of this request, and a report does not quote an outcome.
+
+    // An error would fail all cases of this request, and a report does not quote an outcome.
     let outcome = caught(|| P::resolve(&cluster)).inspect_err(|panic| eprintln!("{panic}")).map_or("panic", |()| "ok");
     object! {"o": outcome, "F": cluster.focus.get(), "e": cluster.error.get(), "g": cluster.flags.get()}
 }
@@ -530,6 +554,7 @@ impl Nodes<'_> {
             "flush" => P::flush(self, self.pfs, arguments["is_soft"] == Json::Bool(true)),
             "resync" => P::resync(self, self.pfs, arguments["slot"].number() as usize),
             "mount" => P::mount(self, self.pfs, arguments["is_soft"] == Json::Bool(true)),
+            "heal" => P::heal(self, self.pfs, arguments["is_soft"] == Json::Bool(true)),
             "disconnect" => {
                 P::disconnect(self.pfs, arguments["slot"].number() as usize);
                 0
@@ -638,6 +663,11 @@ impl<P: Port + 'static> Oracle<P> {
                 let supplied = clusters.get(&arguments["cluster"]);
                 let (error, created) = P::create(below, &cparent(), supplied, element, flags());
                 object! {"error": error, "cluster": cluster_or_null(created)}
+            }
+            "move" => {
+                let (source, target) = (clusters.at(&arguments["source"]), clusters.at(&arguments["target"]));
+                let bref = read_blockref(&arguments["bref"]).unwrap_or_else(|| unexpected_input());
+                P::r#move(below, &source, &target, &cluster(), flags(), bref).into()
             }
             "snapshot" => P::snapshot(below, &cluster(), arguments["name"].text()).into(),
             "load_async" => self.load(&cluster()),
@@ -800,6 +830,9 @@ impl<P: Port + 'static> Below for Oracle<P> {
     fn chain_delete(&self, parent: &Chain, chain: &Chain, flags: u32) {
         self.call_on("chain_delete", chain, object! {"parent": self.world.chains.number(parent), "flags": flags});
     }
+    fn has_room(&self, chain: &Chain, is_delete: bool) -> bool {
+        self.call_on("has_room", chain, object! {"is_delete": is_delete})["ret"] == Json::Bool(true)
+    }
     fn chain_modify(&self, chain: &Chain, flags: u32) {
         self.call_on("chain_modify", chain, object! {"flags": flags});
     }
@@ -911,6 +944,9 @@ impl World {
             clusters: Table::new([]),
             freed: RefCell::default(),
         };
+        if let Some(pfs) = world.pmps.get(&0.into()) {
+            pfs.unflushed.set(record["unflushed"].slots().collect());
+        }
         world.add_chains(&record["chains"]);
         for number in 0..record["next_cluster"].number() {
             let cluster = record["clusters"].find(&number.to_string()).map(|fields| world.read_cluster(fields));
@@ -1008,6 +1044,9 @@ fn read_pfs(record: &Json) -> Pfs {
         nmasters: record["nmasters"].number() as usize,
         behind: Cell::new(record["behind"].slots().collect()),
         tid: Cell::new(record.find("tid").map_or(0, Json::number) as u64),
+        unflushed: Cell::new(record["unflushed"].slots().collect()),
+        dropped: Cell::new(record["dropped"].slots().collect()),
+        is_new: Cell::new(record["is_new"] == Json::Bool(true)),
     }
 }
 

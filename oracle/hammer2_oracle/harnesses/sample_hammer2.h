@@ -219,6 +219,7 @@ typedef struct hammer2_iocb {
     /* The repaired load_async stores its own callback above, to try the next member after a failed read. */
     void (*deliver)(struct hammer2_iocb *iocb); /* the caller's callback */
     unsigned untried;                           /* bit i is set if slot i is still to be tried */
+    unsigned in_memory;                         /* those that need no read, and are tried first */
 } hammer2_iocb_t;
 
 typedef struct hammer2_cluster_item {

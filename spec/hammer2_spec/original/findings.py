@@ -675,7 +675,7 @@ FINDINGS: dict[str, Finding] = {
         mended=(
             "A node that is marked when the answers are counted abstains. If any node abstains, a search first "
             "resolves the parent again. If the focus has no vote in parent(), the child is resolved again, and "
-            "prefers a soft master that has one."
+            "prefers a soft master that has one. Members that are left out are released in ascending order of slots."
         ),
         corrects=("F13", "F33", "F38"),
     ),
@@ -720,7 +720,8 @@ FINDINGS: dict[str, Finding] = {
         ),
         mended=(
             "If the members that are writable in both clusters are too few, none is written and no node is marked. "
-            "They leave the element's cluster, so the caller must look it up again."
+            "They leave the element's cluster, so the caller must look it up again. Every write releases such members "
+            "in ascending order of slots."
         ),
         corrects=("F20", "F47"),
     ),

@@ -94,7 +94,7 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
     if language == "rust":
         project = directory.absolute() if str(directory).startswith("-") else directory
         build = shlex.join(["cargo", "build", "--release", "--manifest-path", str(project / "Cargo.toml")])
-        test = pasted("conform", "--properties-only", "--", str(project / "target" / "release" / "port"))
+        test = pasted("conform", "--properties-only", "--accept", "partial", "--", str(project / "target/release/port"))
         click.echo(f"Test port.rs with: {build} && {test}")
     return ExitStatus.AGREE
 

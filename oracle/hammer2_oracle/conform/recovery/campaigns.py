@@ -30,6 +30,7 @@ from hammer2_proofs.support.garbage import rare_garbage_collection
 from hammer2_spec.original.semantics import REPAIRED, Semantics, keeps_one_file
 
 OF_TWO_GROUPS: Final = ((Scope(("SM", "sm")), Groups.BOTH), (Scope(("SM",)), Groups.SOFT_SLAVES))
+IN_DIRECTORIES: Final = ("lookup", "next", "parent", "create", "rename", "delete", "move")
 DIRECTORY_SCOPES: Final = ((("M", "m", "MM", "mm"), Bound(4, 1)), (("MMM",), Bound(3, 1)))
 
 
@@ -55,7 +56,7 @@ def performed_by(port: Introduction, semantics: Semantics, *, with_operations: b
 
 
 def planned(
-    nodes: int, runs: int, seed: int, count: Callable[[], None], performed: Collection[str]
+    nodes: int, runs: int, seed: int, count: Callable[[], None], performed: Collection[str], semantics: Semantics
 ) -> Iterator[Campaign]:
     """Yield the campaigns for a port that performs these calls. ``nodes`` bounds the searches."""
 
@@ -69,7 +70,8 @@ def planned(
     if "heal" in performed:
         clusters = tuple(roles for roles in ("M", "m", *HEALING, "M" * 5) if min(len(roles), 3) <= nodes)
         yield Campaign("recovery: heal with lasting faults", partial(sweep_healing, clusters, count), calls=("heal",))
-    has_directories = not {*performed} <= {*ON_ONE_FILE, "heal"}
+    is_on_one_file = semantics != REPAIRED and not {*performed}.isdisjoint(OPERATIONS)
+    has_directories = not is_on_one_file and not {*performed}.isdisjoint(IN_DIRECTORIES)
     for clusters, bound in (DEEP_DIRECTORY_SCOPES if nodes > 3 else DIRECTORY_SCOPES) if has_directories else ():
         if small := tuple(roles for roles in clusters if len(roles) <= nodes):
             search = partial(search_directories, small, bound, count)
@@ -77,7 +79,7 @@ def planned(
     of_one_group = [(scope, Groups.ONE) for scope in (DEEP_SCOPES if nodes > 3 else SCOPES)]
     yield from searches(of_one_group[:1], range(1, 3), is_costly=False)
     if runs:
-        machine = PlainMachine if has_directories or {*performed} <= {"heal"} else FileMachine
+        machine = FileMachine if is_on_one_file else PlainMachine
         check = partial(run_machine, seed, runs, count, machine)
         yield Campaign(f"recovery: {runs:,} random sequences", check, calls=("move", "heal"))
     yield from searches([*of_one_group[1:], *OF_TWO_GROUPS], range(1, 3), is_costly=True)

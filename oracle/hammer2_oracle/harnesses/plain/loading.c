@@ -31,18 +31,10 @@ static slots_t sources(const hammer2_cluster_t *cluster) {
     return written ? written : valid;
 }
 
-/* Return the first of these members that needs no read, or else the first. */
-static int fastest_of(const hammer2_cluster_t *cluster, slots_t slots) {
-    FOR_EACH_SLOT(slot, slots) {
-        if (member(cluster, slot)->data || member(cluster, slot)->flags & HAMMER2_CHAIN_INITIAL)
-            return slot;
-    }
-    return first_slot(slots);
-}
-
 /* Deliver a member's data at once if it is in memory, and otherwise start a read. */
 static void try_next_member(hammer2_iocb_t *iocb) {
-    int slot = fastest_of(iocb->cluster, iocb->untried);
+    slots_t fastest = iocb->untried & iocb->in_memory;
+    int slot = first_slot(fastest ? fastest : iocb->untried);
     hammer2_chain_t *chain = member(iocb->cluster, slot);
 
     iocb->untried &= ~only(slot);
@@ -84,6 +76,10 @@ void hammer2_cluster_load_async(hammer2_cluster_t *cluster, void (*callback)(ham
 
     *iocb = (hammer2_iocb_t){.cluster = cluster, .callback = callback, .deliver = callback, .ptr = ptr};
     iocb->untried = sources(cluster);
+    FOR_EACH_SLOT(slot, iocb->untried) {
+        if (member(cluster, slot)->data || member(cluster, slot)->flags & HAMMER2_CHAIN_INITIAL)
+            iocb->in_memory |= only(slot);
+    }
     if (iocb->untried) {
         iocb->callback = end_attempt;
         try_next_member(iocb);
