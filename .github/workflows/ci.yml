@@ -1,4 +1,4 @@
-# Together, these jobs run the checks of .ci/run.
+# Together, these jobs run the checks of .ci/run. The job rust adds those that need cargo.
 name: CI
 on: [push, pull_request]
 permissions:
@@ -30,6 +30,16 @@ jobs:
       - run: apt-get update
       - run: apt-get install --yes --no-install-recommends perl clang gcc libc6-dev pkg-config libjson-c-dev chromium etcd-server bmake
       - run: make test ARGS='-m "not long"'
+  rust:
+    runs-on: ubuntu-latest # it has cargo, whereas that of bookworm is too old for the example
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version-file: .python-version
+      - run: cargo --version # without cargo, these tests would be skipped
+      - run: make test ARGS='-m "" -k rust tests/oracle/conform/test_porting.py'
   verify:
     runs-on: ubuntu-latest
     container: python:${{ matrix.python }}-bookworm

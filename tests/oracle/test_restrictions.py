@@ -208,6 +208,13 @@ def test_times_that_contradict_the_lines_leave_a_history_undecided(time):
     assert run("check", "--accept", "line-order", "history.jsonl").exit_code == ExitStatus.DIFFER
 
 
+@pytest.mark.parametrize("form", ["10:00:0{}", "2027/01/08 10:00:0{}", "2027-01-08 10:00:0{}.123456789 +0000 UTC"])
+def test_times_that_cannot_be_read_are_a_gap(form):
+    write, read = operation("write", 1, times=(form.format(1), form.format(2))), operation("read", 1)
+    write_events(*write, *read)
+    assert_needs_accept("unreadable-times", "check", "history.jsonl")
+
+
 def test_times_that_change_no_order_of_operations_are_harmless():
     write, read = operation("write", 1, times=(2, 5)), operation("read", 1, times=(1, 4), process=1)
     write_events(

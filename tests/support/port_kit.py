@@ -11,7 +11,7 @@ from hammer2_proofs.engines.mutation.injection import edited_text
 from hammer2_proofs.support.paths import PLAIN_PORT
 
 CALL, REPLY, PLAIN = msgspec.json.Decoder(AskedCall), msgspec.json.Decoder(Done), msgspec.json.Decoder()
-NO_NOTICES = ("no-flushed-data", "no-returned-errors", "no-failed-reads", "no-marks-at-calls")
+NO_NOTICES = ("no-flushed-data", "no-returned-errors", "no-failed-reads", "no-marks-at-calls", "no-reservations")
 """The gaps of a port that sends no notice, such as operations_port.py."""
 
 

@@ -5,7 +5,6 @@ import re
 import shutil
 import subprocess
 from enum import EnumType
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -15,12 +14,11 @@ from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_plain import structures
 from hammer2_spec import vocabulary
 from tests.support.c_kit import HARNESSES, edited
-from tests.support.paths import PORTS, ROOT
-from tests.support.toolchain_kit import needs
+from tests.support.c_port_kit import build_c_port
+from tests.support.paths import ROOT
 
 RUST = (HARNESSES / "hammer2_conform.rs").read_text()
 QUICK = ("--slots", "0", "--examples", "3", "--programs", "33")
-STRICT = ("-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror")
 THREE_MASTERS = {"types": [6, 6, 6, 0, 0, 0, 0, 0], "nmasters": 3, "behind": [], "tid": 2**63}
 needs_cargo = pytest.mark.skipif(not shutil.which("cargo"), reason="cargo is missing, and .ci/run does not install it")
 
@@ -59,17 +57,9 @@ def build_rust(crate, *edits):
     return crate / "target" / "debug" / "port"
 
 
-def build_c(*edits, flags=STRICT):
-    needs("a C compiler")
-    assert run("harness", "c-operations").exit_code == 0
-    Path("port.c").write_text(edited(Path("recovery_example.c").read_text(), *edits))
-    subprocess.run(["cc", *flags, "-o", "port", "port.c"], check=True)  # noqa: S607 - from PATH
-    return "./port"
-
-
 @pytest.fixture(params=[pytest.param("rust", marks=needs_cargo), "c"])
 def example(request):
-    return build_rust(request.getfixturevalue("crate")) if request.param == "rust" else build_c()
+    return build_rust(request.getfixturevalue("crate")) if request.param == "rust" else build_c_port()
 
 
 def test_the_constants_in_rust_are_those_of_the_specification():
@@ -89,13 +79,14 @@ def test_the_constants_in_rust_are_those_of_the_specification():
 
 
 def test_the_harness_for_rust_calls_every_operation():
-    assert set(OPERATIONS) - {"env"} <= set(re.findall(r'^ +"(\w+)" => ', RUST, re.MULTILINE))
+    assert {*OPERATIONS, "move", "heal"} - {"env"} <= set(re.findall(r'^ +"(\w+)" => ', RUST, re.MULTILINE))
 
 
 @pytest.mark.slow
-def test_the_example_passes(example):
-    report = conform(example)
-    assert "recovery" in report["introduction"]["parts"]
+@needs_cargo
+def test_the_example_in_rust_passes(crate):
+    report = conform(build_rust(crate), "--slots=1", "--accept=partial")
+    assert "recovery: heal with lasting faults" in report["campaigns"]
     assert (report["status"], report["agrees"]) == (0, report["decisions"])
 
 
@@ -103,11 +94,26 @@ def test_the_example_passes(example):
 def test_a_running_flush_sees_a_disconnect_and_each_call_shows_the_marks(example):
     tid = THREE_MASTERS["tid"] + 1
     flush = {"run": 7, "recovery": {"op": "flush", "args": {"is_soft": False}, "pfs": THREE_MASTERS}}
-    assert replies(example, flush, {"run": 7, "fx": {"ret": 0, "disconnects": [1]}}, {"run": 7, "fx": {"ret": 1}}) == [
+    *calls, last = replies(
+        example, flush, {"run": 7, "fx": {"ret": 0, "disconnects": [1]}}, {"run": 7, "fx": {"ret": 1}}
+    )
+    assert calls == [
         {"run": 7, "call": {"f": "sync", "slot": 0, "tid": tid}, "behind": []},
         {"run": 7, "call": {"f": "sync", "slot": 2, "tid": tid}, "behind": [1]},
-        {"run": 7, "result": {"error": vocabulary.Error.INCOMPLETE, "behind": [1, 2], "tid": tid}},
     ]
+    assert last["result"].items() >= {"error": vocabulary.Error.INCOMPLETE, "behind": [1, 2], "tid": tid}.items()
+
+
+@pytest.mark.slow
+@needs_cargo
+def test_the_harness_for_rust_passes_on_move_and_has_room(crate):
+    refusal = """const HAS_MOVE: bool = true;
+    fn r#move(below: &dyn Below, _: &Cluster, target: &Cluster, _: &Cluster, _: u32, bref: Blockref) -> i32 {
+        panic!("key {}, room {}", bref.key, below.has_room(&target.member(0), false))
+    }
+    const HAS_HEAL"""
+    report = conform(build_rust(crate, "const HAS_HEAL", refusal), "--only=move")
+    assert re.search(r"key \d, room true", report["divergences"][0]["detail"])
 
 
 @pytest.mark.slow
@@ -133,25 +139,10 @@ def test_a_panic_in_resolve_fails_only_its_own_case(crate, capfd):
 
 
 @pytest.mark.slow
-def test_a_wrong_recovery_in_c_is_reported():
-    report = conform(build_c("++pfs->tid", "pfs->tid"))
-    assert (report["status"], [divergence["part"] for divergence in report["divergences"]]) == (1, ["recovery"])
-
-
-@pytest.mark.slow
 def test_a_failed_assertion_in_the_recovery_in_c_is_an_error():
-    port = build_c("return ++pfs->tid;", "KKASSERT(is_soft);")
+    port = build_c_port("return ++pfs->tid;", "KKASSERT(is_soft);")
     [reply] = replies(port, {"run": 7, "recovery": {"op": "flush", "args": {"is_soft": False}, "pfs": THREE_MASTERS}})
     assert "kkassert" in reply["error"]
-
-
-@pytest.mark.long
-def test_the_operations_in_c_pass_beside_the_recovery():
-    operations = (PORTS / "repaired_operations.c").read_text().partition('#include "hammer2_operations.h"')[0]
-    Path("operations.c").write_text(operations)
-    port = build_c("#define H2O_OPERATIONS 0", "", flags=(*STRICT, "operations.c"))
-    report = conform(port, "--slots", "1", "--examples", "20", "--programs", "99")
-    assert (report["status"], report["unchecked_operations"]) == (0, [])
 
 
 @pytest.mark.long

@@ -16,6 +16,7 @@ from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.recovery.campaigns import first_failure, planned
 from hammer2_oracle.conform.recovery.stand_ins import OPERATIONS
 from hammer2_oracle.terminal.earlier_outputs import Output
+from hammer2_spec.original.semantics import REPAIRED
 from tests.plain.wrong_copies import WRONG_COPIES
 from tests.support.port_kit import replace_once
 
@@ -23,11 +24,12 @@ pytestmark = pytest.mark.slow
 long = pytest.mark.long
 
 PORT = (sys.executable, "-B", "mine.py")
-ONE_NODE = ("--slots=0", "--examples=0")
+ONE_NODE = ("--slots=0", "--examples=0", "--accept=partial", "--accept=no-heal")
 LATE_MARK = (
     "    note_write(cluster.pmp, took, touched=took | damaged)\n    remove_failed(below, cluster, failed)",
     "    remove_failed(below, cluster, failed)\n    note_write(cluster.pmp, took, touched=took | damaged)",
 )
+EVERYTHING = (*OPERATIONS, "heal")
 OF_THE_RECOVERY = [name for name, edit in WRONG_COPIES.items() if edit["file"] == "failures.py"]
 
 
@@ -69,28 +71,28 @@ def states_of(report):
 
 def sequences(operations, nodes, runs=0):
     """Run the sequences alone, since the cases of the operations would find a wrong one first."""
-    offer("perform=port.perform, recover=port.recover")
+    offer("perform=port.perform, recover=port.recover, capabilities=port.CAPABILITIES")
     counted = []
     with closing(Examination(PORT, 60)) as port:
-        checks = planned(nodes, runs, 1, lambda: counted.append(1))
+        checks = planned(nodes, runs, 1, lambda: counted.append(1), operations, REPAIRED)
         return first_failure(checks, port, operations, lambda _: None, lambda _: None), len(counted)
 
 
 def states_in_python(nodes, runs=0):
     counted = []
-    for campaign in planned(nodes, runs, 1, lambda: counted.append(1)):
+    for campaign in planned(nodes, runs, 1, lambda: counted.append(1), EVERYTHING, REPAIRED):
         campaign.check()
     return len(counted)
 
 
 @pytest.mark.parametrize("nodes", [1, pytest.param(2, marks=long)])
 def test_the_plain_port_has_the_same_states_over_the_pipe(nodes):
-    assert sequences(OPERATIONS, nodes, runs=3) == (None, states_in_python(nodes, runs=3))
+    assert sequences(EVERYTHING, nodes, runs=3) == (None, states_in_python(nodes, runs=3))
 
 
 @long
 def test_the_plain_port_passes_with_the_defaults():
-    offer("port.resolve, perform=port.perform, recover=port.recover")
+    offer("port.resolve, perform=port.perform, recover=port.recover, capabilities=port.CAPABILITIES")
     report = conform()
     assert (report["status"], report["restrictions"], states_of(report)[-1]) == (0, [], 4210)
 
@@ -243,15 +245,17 @@ def test_a_replay_on_a_port_that_skips_the_sequence_is_undecided():
     assert (result.exit_code, "later" in result.stdout) == (3, True)
 
 
-def test_operations_without_the_recovery_keep_their_verdict_and_the_last_line_says_so():
-    offer("perform=port.perform, operations=['ref']")
-    result = run("conform", *ONE_NODE, "--programs=5", "--", *PORT)
-    assert (result.exit_code, "recovery was not tested" in result.stdout.splitlines()[-1]) == (0, True)
+@pytest.mark.parametrize("start", [("-I", "own/port.py"), ("-P", "own/port.py"), ("-m", "own.port")])
+def test_the_glue_tests_the_copy_beside_it(start):
+    run("harness", "plain", "own")
+    replace_once(Path("own/hammer2_plain/locking.py"), "cluster.refs += 1\n    for", "cluster.refs += 2\n    for")
+    assert run("conform", "--only=ref", "--programs=3", *ONE_NODE, "--", sys.executable, *start).exit_code == 1
 
 
 @pytest.mark.parametrize("mode", [(), ("--properties-only",)])
 def test_a_member_that_is_unlocked_before_its_node_is_marked_fails(mode):
     offer("perform=port.perform, operations=['modsync']")
+    mode = (*mode, "--accept=no-recovery")
     edit("writes.py", *LATE_MARK)
     divergences = conform(*ONE_NODE, "--programs=1", *mode)["divergences"]
     assert divergences

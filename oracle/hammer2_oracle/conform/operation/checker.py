@@ -91,6 +91,10 @@ class OperationJudgement(NamedTuple):
         if self.transcript:
             yield from missing_repairs(semantics, partial(predicts, self.performance, self.transcript))
 
+    def is_answer_of(self, semantics: Semantics) -> bool:
+        """Return whether the reference gives this differing reply under other repairs."""
+        return self.transcript is not None and predicts(self.performance, self.transcript, semantics)
+
     @property
     def is_real(self) -> bool:
         """Whether the case can occur in a PFS that can be set up."""

@@ -29,7 +29,7 @@ def programs(roles: str) -> Iterator[Program]:
         cases = [(broken, broken) for broken in minorities if len(broken) == len(minorities[-1])]
     for newest, broken in cases:
         for outage, faults in product(_outages(nodes, newest), _lasting_faults(nodes, broken)):
-            yield Program((roles,), (*outage, Step("heal", (), faults), *SEQUEL))
+            yield Program((roles, "DATA"), (*outage, Step("heal", (), faults), *SEQUEL))
     if len(nodes) <= 3:
         yield from _on_new_disks(roles)
     if len(nodes) <= 3 and "M" in roles:
@@ -43,7 +43,7 @@ def _on_new_disks(roles: str) -> Iterator[Program]:
         replaced = [Step("replace_disk", (node,)) for node in nodes if node != kept]
         faults = () if late is None else ((late, Fault.REMOUNT.value, 1),)
         first = (Step("restart"), *replaced, Step(start, (), faults))
-        yield Program((roles,), (*first, Step("heal"), Step("lock_directory", (0,)), Step("create", (1,))))
+        yield Program((roles, "DATA"), (*first, Step("heal"), Step("lock_directory", (0,)), Step("create", (1,))))
 
 
 def _late_in_an_epoch(roles: str) -> Iterator[Program]:
@@ -51,7 +51,9 @@ def _late_in_an_epoch(roles: str) -> Iterator[Program]:
     nodes = range(len(roles))
     for count, gone, name in product(USED_TIDS, range(len(nodes)), ("disconnect", "stop")):
         outage = [Step(name, (node,)) for node in nodes[:gone]]
-        yield Program((roles,), (*WRITE, Step("use_tids", (count,)), *outage, Step("heal"), Step("heal"), *SEQUEL))
+        yield Program(
+            (roles, "DATA"), (*WRITE, Step("use_tids", (count,)), *outage, Step("heal"), Step("heal"), *SEQUEL)
+        )
 
 
 def _outages(nodes: range, newest: tuple[int, ...]) -> Iterator[tuple[Step, ...]]:

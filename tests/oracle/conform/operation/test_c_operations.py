@@ -10,6 +10,7 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from tests.support.c_kit import RESOLVE, edited
+from tests.support.c_port_kit import build_c_port
 from tests.support.paths import PORTS
 from tests.support.toolchain_kit import needs
 
@@ -19,7 +20,6 @@ STRICT = ("-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror")
 QUICK = ("--programs", "99", "--examples", "10")
 EXAMPLE = "operations_example.c"
 LOCKING = "locking_operations.c"
-REPAIRED = "repaired_operations.c"
 FOR_MARKS = ("--programs", "1", "--examples", "30")
 PORTED = {"need_resize", "set_chainflags", "setflush", "ref", "drop", "copy", "delete"}
 OWN_RESOLVE = edited(RESOLVE, "bool good", "int good")
@@ -65,11 +65,11 @@ def test_a_port_that_locks_searches_and_changes_passes():
 
 
 def test_a_port_reads_and_sets_marks():
-    shutil.copy(PORTS / REPAIRED, ".")
-    build(REPAIRED, "#define H2O_ENDS_READS", "#define H2O_OPERATIONS H2O_MODIFY", flags=STRICT)
-    assert conform(*FOR_MARKS)["status"] == 0
-    build(REPAIRED, "pmp->behind |=", "pmp->behind =")
-    assert "state.behind[0]" in [divergence["field"] for divergence in conform(*FOR_MARKS)["divergences"]]
+    build_c_port()
+    assert conform("--only=modify", *FOR_MARKS)["status"] == 0
+    build_c_port("behind |= new_marks", "behind = new_marks")
+    divergences = conform("--only=modify", *FOR_MARKS)["divergences"]
+    assert "state.behind[0]" in [divergence["field"] for divergence in divergences]
 
 
 def test_a_pfs_without_marks_serves_for_the_older_sets():

@@ -1,7 +1,6 @@
 """conform --properties-only on operations, the explanations of the exact mode, and the optional notices."""
 
 import json
-import subprocess
 import sys
 from pathlib import Path
 
@@ -13,20 +12,21 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.terminal.restrictions import accept_words
 from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but, describe, parse
 from tests.support.c_kit import edited
+from tests.support.c_port_kit import build_c_port
 from tests.support.paths import PORTS
 from tests.support.port_kit import NO_NOTICES
-from tests.support.toolchain_kit import needs
 
 pytestmark = pytest.mark.slow
 
 QUICK = ("--slots=0", "--programs=99", "--examples=16")
 REFERENCE = (sys.executable, str(PORTS / "operations_port.py"))
+SNAPSHOT = "--only=snapshot"
 CONTRACTS = "--properties-only"
-NO_RETRY = ("iocb->error && load.untried", "0")
+NO_RETRY = ("iocb->error && iocb->untried", "0")
 NO_HASH = ("hammer2_dirhash(request->name, strlen(request->name));", "")
 EARLY_FLUSH = (
-    "fill_root(root, source, first);\n        hammer2_flush(trans, root);",
-    "hammer2_flush(trans, root);\n        fill_root(root, source, first);",
+    *("        hammer2_flush(trans, chain);\n", ""),
+    *("mark_as_snapshot(chain, data, first);", "hammer2_flush(trans, chain); mark_as_snapshot(chain, data, first);"),
 )
 LOCAL_IDS = (
     "kern_uuidgen(&data->pfs_fsid, 1);\n        kern_uuidgen(&data->pfs_clid, 1);",
@@ -48,44 +48,35 @@ def conform(*options, port=("./port",)):
     return json.loads(run("conform", "--json", "--save=saved", *QUICK, *options, "--", *port).stdout)
 
 
-def build(operations, *edits):
-    needs("a C compiler")
-    if not Path("port.c").exists():
-        run("harness", "c-operations")
-    Path("port.c").write_text(edited((PORTS / "repaired_operations.c").read_text(), *edits))
-    flags = ["-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror", f"-DH2O_OPERATIONS={operations}"]
-    subprocess.run(["cc", *flags, "-o", "port", "port.c"], check=True)  # noqa: S607 - from PATH
-
-
 def unchecked(report):
     return [each["what"] for each in report["restrictions"] if "not checked" in each["what"]]
 
 
 @pytest.mark.parametrize("semantics", [describe(all_but(*ACROSS_CALLS)), "repaired"])
 def test_the_reference_passes_once_its_missing_notices_are_accepted(semantics):
-    report = conform(CONTRACTS, *accept_words(NO_NOTICES), port=(*REFERENCE, semantics))
+    report = conform(CONTRACTS, *accept_words([*NO_NOTICES, "no-recovery"]), port=(*REFERENCE, semantics))
     assert (report["status"], report["unchecked_operations"]) == (0, [])
     needed = [each["option"] for each in report["restrictions"] if each["what"] in unchecked(report)]
-    assert sorted(needed) == sorted(f"--accept {gap}" for gap in NO_NOTICES[: 4 if semantics == "repaired" else 3])
+    assert sorted(needed) == sorted(f"--accept {gap}" for gap in NO_NOTICES[: None if semantics == "repaired" else 3])
     assert bool(report["known_defects"]) == (semantics != "repaired")
 
 
 @pytest.mark.parametrize("options", [[], [CONTRACTS]], ids=["exact", "contracts"])
 def test_a_whole_port_in_c_passes_with_all_notices(options):
-    build("H2O_ALL&~H2O_RESOLVE")
-    report = conform(*options)
-    assert (report["status"], report["unchecked_operations"], unchecked(report)) == (0, ["resolve"], [])
+    build_c_port()
+    report = conform("--only=operations", *options)
+    assert (report["status"], report["unchecked_operations"], unchecked(report)) == (0, [], [])
 
 
 @pytest.mark.parametrize("option", ["--semantics=-counted_masters", "--semantics=auto"])
 def test_the_contracts_judge_no_other_semantics(option):
-    build("H2O_REF")
-    assert run("conform", CONTRACTS, option, "--", "./port").exit_code == 2
+    build_c_port()
+    assert run("conform", "--only=ref", CONTRACTS, option, "--", "./port").exit_code == 2
 
 
 def test_a_failure_is_saved_reported_and_replayed():
-    build("H2O_SNAPSHOT", *KEPT_AFTER_A_FAILURE)
-    report = conform(CONTRACTS, "--examples=64", "--junit=junit.xml", "--html=page.html")
+    build_c_port(*KEPT_AFTER_A_FAILURE)
+    report = conform(SNAPSHOT, CONTRACTS, "--examples=64", "--junit=junit.xml", "--html=page.html")
     [saved] = report["divergences"]
     assert (report["status"], saved["field"], saved["stable"]) == (1, "a failed snapshot is destroyed", True)
     messages = [result.message for suite in JUnitXml.fromfile("junit.xml") for case in suite for result in case.result]
@@ -97,9 +88,9 @@ def test_a_failure_is_saved_reported_and_replayed():
     assert replayed.exit_code == 1
     assert all(part in replayed.stdout for part in (saved["got"], *saved["in_the_reference"]))
     assert json.loads(run("replay", "--json", "saved", "--", "./port").stdout)["divergences"][0]["clause"] == clause
-    build("H2O_SNAPSHOT", *NO_HASH, *LOCAL_IDS)
+    build_c_port(*NO_HASH, *LOCAL_IDS)
     assert run("replay", "saved", "--", "./port").exit_code == 0
-    assert conform(CONTRACTS)["status"] == 0
+    assert conform(SNAPSHOT, CONTRACTS)["status"] == 0
 
     for damage in ({"roots": []}, {"shared": [999]}, {"faults": {"node 0: load": "fire"}}):
         Path("edited.json").write_text(json.dumps(saved | {"chain_layer": saved["chain_layer"] | damage}))
@@ -112,17 +103,18 @@ def test_a_failure_is_saved_reported_and_replayed():
     ids=["harmless", "harm behind a harmless difference", "harmful"],
 )
 def test_a_difference_names_the_broken_contract_or_the_other_mode(edits, rule):
-    build("H2O_SNAPSHOT", *edits)
-    report = conform("--examples=64")
+    build_c_port(*edits)
+    report = conform(SNAPSHOT, "--examples=64")
     assert report["status"] == 1
     assert all(saved["rules"][0].endswith(rule) for saved in report["divergences"])
 
 
 @pytest.mark.parametrize("options", [[], [CONTRACTS]], ids=["exact", "contracts"])
 def test_leaving_out_a_notice_fixes_nothing(options):
-    build("H2O_LOAD_ASYNC", *NO_RETRY)
+    build_c_port(*NO_RETRY)
+    options = ["--only=load_async", *options]
     assert conform(*options)["status"] == 1
-    build("H2O_LOAD_ASYNC", *NO_RETRY, "#define H2O_ENDS_READS", "")
+    build_c_port(*NO_RETRY, "#define H2O_ENDS_READS", "")
     assert run("replay", "saved", "--", "./port").exit_code == 3
     for gap, status in (("no-returned-errors", 3), ("no-failed-reads", 0)):
         report = conform(*options, "--accept", gap)
@@ -132,16 +124,16 @@ def test_leaving_out_a_notice_fixes_nothing(options):
 @pytest.mark.long
 def test_a_baseline_does_not_switch_off_the_operations():
     Path("known.json").write_text("{}")
-    build("H2O_SNAPSHOT|H2O_RESOLVE", *EARLY_FLUSH)
-    options = ("--baseline=known.json", "--examples=0")
+    build_c_port(*EARLY_FLUSH)
+    options = ("--only=snapshot,resolve", "--baseline=known.json", "--examples=0")
     assert conform(*options)["divergences"][0]["clause"]["name"].endswith("new ids")
     assert conform(*options, "--semantics=auto")["status"] == 3
     assert conform(*options, "--semantics=auto", "--accept=no-operations")["status"] == 0
 
 
 def test_inference_blames_no_repair_that_the_port_has():
-    build("H2O_SNAPSHOT", *NO_HASH)
-    report = conform("--semantics=auto")
+    build_c_port(*NO_HASH)
+    report = conform(SNAPSHOT, "--semantics=auto")
     assert (parse(report["semantics"]), report["matches"]) == (REPAIRED, False)
 
 
