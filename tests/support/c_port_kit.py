@@ -36,6 +36,7 @@ BUGS = {
         ".slots;\n    if (!voters) refill(pfs, is_soft);",
     ),
     "heal renews the epoch after a failed flush": ("if (!error || used", "if (error >= 0 || used"),
+    "heal lets a blank disk vote": ("voters = filled(read", "voters = (read"),
     "heal never renews the epoch": ("used_tids(pfs) >= HAMMER2_EPOCH / 2", "0"),
     "a blank disk votes in a mount": ("        roots = filled(roots);", "        (void)0;"),
     "a mount forgets the dropped writes": ("pfs->dropped |= pfs", "pfs->dropped &= pfs"),

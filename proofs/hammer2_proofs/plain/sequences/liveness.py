@@ -35,6 +35,8 @@ def require_progress(client: Client) -> bool:
     if has_a_source:
         assert pfs.behind <= broken, "with a source that works, heal must unmark each node that works"
         assert nodes.remounted.isdisjoint(client.writers() - broken), "and it must not mount"
+    if used < EPOCH // 2 and not client.can_mount(client.masters - client.writers() - blank):
+        assert pfs.behind.isdisjoint(client.writers() - broken), "heal must not give up a source for too few voters"
     if used < EPOCH - 2 * MAXCLUSTER and not broken and client.writers() and client.is_quorum(working):
         assert not pfs.behind, "once faults stop, one sound master must be enough"
         assert pfs.dropped <= dropped, "and heal must keep its writes"

@@ -108,6 +108,7 @@ def has_read_roots(client: Client, before: Outline, after: Outline, slots: set[i
     assert [*tids] == sorted(after.remounted), "each root must be returned"
     for node in sorted(after.remounted):
         assert tids[node] == after.roots[node] == after.disks[node], "a root has the tid of its disk"
+        assert before.disks[node] != BLANK or tids[node] == BLANK, "a read must fill no disk"
 
 
 def roots_of(after: Outline) -> dict[int, int]:

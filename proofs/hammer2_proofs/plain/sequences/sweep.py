@@ -1,10 +1,10 @@
 """Call ``heal`` after each way in which a flush can end, while each minority of the nodes has each lasting fault.
 
-On up to three nodes, also call it late in an epoch, and on new disks.
+On up to three nodes, also call it late in an epoch, on new disks, and with a source that no node can copy.
 """
 
 from collections.abc import Iterator
-from itertools import combinations, product
+from itertools import combinations, permutations, product
 from typing import Final
 
 from hammer2_proofs.plain.sequences.faults import Fault
@@ -32,6 +32,7 @@ def programs(roles: str) -> Iterator[Program]:
             yield Program((roles, "DATA"), (*outage, Step("heal", (), faults), *SEQUEL))
     if len(nodes) <= 3:
         yield from _on_new_disks(roles)
+        yield from _with_one_source(roles)
     if len(nodes) <= 3 and "M" in roles:
         yield from _late_in_an_epoch(roles)
 
@@ -44,6 +45,17 @@ def _on_new_disks(roles: str) -> Iterator[Program]:
         faults = () if late is None else ((late, Fault.REMOUNT.value, 1),)
         first = (Step("restart"), *replaced, Step(start, (), faults))
         yield Program((roles, "DATA"), (*first, Step("heal"), Step("lock_directory", (0,)), Step("create", (1,))))
+
+
+def _with_one_source(roles: str) -> Iterator[Program]:
+    """One node has a write, and no other can be copied to. One of those is blank, or does not answer."""
+    nodes = range(len(roles))
+    for source, other in permutations(nodes, 2):
+        marked = [node for node in nodes if node != source]
+        outage = (*WRITE, *(Step("disconnect", (node,)) for node in marked))
+        faults = tuple((node, Fault.COPY.value, chance) for node in marked for chance in range(1, len(nodes) ** 2))
+        for name in ("replace_disk", "stop"):
+            yield Program((roles, "DATA"), (*outage, Step(name, (other,)), Step("heal", (), faults), *SEQUEL))
 
 
 def _late_in_an_epoch(roles: str) -> Iterator[Program]:
