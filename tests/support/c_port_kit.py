@@ -11,13 +11,14 @@ from tests.support.c_kit import HARNESSES, edited
 from tests.support.toolchain_kit import needs
 
 STRICT = ("-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror")
+OF_THE_RECOVERY = ("failures.c", "healing.c")
 DELETE = "hammer2_chain_delete(trans, directory, chain, flags);"
 WITH_OLDER_MARKS = (
     f"hammer2_pfs_t *pfs = cluster->pmp, old = pfs ? *pfs : (hammer2_pfs_t){{0}}; {DELETE} if (pfs) *pfs = old;"
 )
 BUGS = {
     "delete stores older marks": (DELETE, WITH_OLDER_MARKS),
-    "create ignores a damaged directory": ("return member(cparent, slot)->error ||", "return"),
+    "create ignores a damaged directory": ("return member(cparent, slot)->error ||", "return !cparent ||"),
     "an undo ignores a damaged directory": ("!chain->parent && !above->error", "!chain->parent"),
     "delete ignores a full node": ("contains(parents & ~full, slot)", "contains(parents, slot)"),
     "a refused move is not undone": ("if (is_refused) {", "if (is_refused && !took) {"),
@@ -59,5 +60,7 @@ def build_c_port(*edits, flags=STRICT, compiler="cc", folder="."):
         [file] = [file for file in files if old in file.read_text()]
         file.write_text(edited(file.read_text(), old, new))
     port = Path(folder, "port").absolute()
-    subprocess.run([compiler, *flags, "-o", port, *(file for file in files if file.suffix == ".c")], check=True)
+    has_recovery = "#define H2O_RECOVERY" in Path(folder, "structures.h").read_text()
+    sources = [file for file in files if file.suffix == ".c" and (has_recovery or file.name not in OF_THE_RECOVERY)]
+    subprocess.run([compiler, *flags, "-o", port, *sources], check=True)
     return port

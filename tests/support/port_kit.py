@@ -42,7 +42,7 @@ class InProcess:
             return below(CALL.decode(msgspec.json.encode(call)), behind)
 
         try:
-            state, outcome, result = self.port.perform(operation, send)
+            state, outcome, result, _ = self.port.perform(operation, send)
             reply = {"state": state, "outcome": outcome} | ({} if result is ... else {"result": result})
             return REPLY.decode(msgspec.json.encode(reply))
         except Diverged as endless:

@@ -63,7 +63,7 @@ class Plan(NamedTuple):
         if self.slots < default.slots and parts & {"resolve", "check", "collect"}:
             yield Restriction(f"all clusters only up to {counted(self.slots, 'member')}", f"--slots {self.slots}")
         if self.slots < default.slots and "recovery" in parts:
-            what = f"every order of the recovery only on up to {counted(self.slots + 1, 'node')}"
+            what = f"the searches and sweeps of the recovery only on up to {counted(self.slots + 1, 'node')}"
             yield Restriction(what, f"--slots {self.slots}")
         if self.examples < default.examples and parts:
             yield Restriction(f"{_fewer(self.examples)} random examples", f"--examples {self.examples}")

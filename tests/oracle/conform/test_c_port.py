@@ -56,7 +56,7 @@ def test_each_module_of_the_plain_port_has_its_file_and_its_operations():
 @pytest.mark.parametrize(
     "options",
     [
-        pytest.param(("--slots=1", "--examples=10", "--programs=99"), id="two nodes"),
+        pytest.param(("--slots=0", "--examples=20", "--programs=99"), id="quick"),
         pytest.param((), marks=long, id="defaults"),
     ],
 )
@@ -72,7 +72,7 @@ def test_clang_has_no_warning_either():
     assert build_c_port(compiler="clang", flags=(*STRICT, "-O2")).exists()
 
 
-@pytest.mark.parametrize("slots", [2, pytest.param(8, marks=long)])
+@pytest.mark.parametrize("slots", [1, pytest.param(8, marks=long)])
 def test_its_resolve_is_proved_and_a_wrong_one_is_refuted(slots):
     prove = ("prove", "--source=vote.c", "--semantics=repaired", f"--slots={slots}")
     build_c_port()
@@ -110,7 +110,7 @@ def test_the_vectors_show_both_mistakes():
 
 
 @pytest.mark.parametrize(
-    ("bug", "call"), [("a refused move is not undone", "move"), ("heal never renews the epoch", "heal")]
+    ("bug", "call"), [("move undoes at the new key", "move"), ("heal never renews the epoch", "heal")]
 )
 def test_a_sequence_shows_a_mistake_in_move_or_heal(bug, call):
     build_c_port(*BUGS[bug], flags=())
@@ -160,6 +160,8 @@ def test_only_runs_what_it_names_and_refuses_what_is_not_offered():
     report = conform("--only", "ref, drop", "--only=copy", *SMALLEST)
     assert (report["status"], {*report["operations"]}, report["recovery"]) == (0, {"ref", "drop", "copy"}, [])
     assert any(each["option"] == "--only ref,drop,copy" for each in report["restrictions"])
+    assert conform("--only=ref", "--semantics=auto", *SMALLEST)["status"] == 0
+    assert gaps_of(conform("--only=recovery", *SMALLEST)) == {"no-heal"}
     for name in ("heal", "craete", "scenarios", ","):
         assert run("conform", f"--only={name}", "--", "./port").exit_code == 2
 

@@ -85,7 +85,7 @@ def test_the_harness_for_rust_calls_every_operation():
 @pytest.mark.slow
 @needs_cargo
 def test_the_example_in_rust_passes(crate):
-    report = conform(build_rust(crate), "--slots=1", "--accept=partial")
+    report = conform(build_rust(crate), "--accept=partial")
     assert "recovery: heal with lasting faults" in report["campaigns"]
     assert (report["status"], report["agrees"]) == (0, report["decisions"])
 

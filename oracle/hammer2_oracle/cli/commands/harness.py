@@ -123,7 +123,8 @@ def _copy_the_port_in_c(folder: Path) -> ExitStatus:
     start = folder.absolute() if str(folder).startswith("-") else folder
     click.echo(f"Build it with: cc -o port {shlex.quote(str(start))}/*.c")
     click.echo(f"Test it with: {pasted('conform', '--', './port')}")
-    click.echo(f"Prove its vote with: {pasted('prove', '--source', str(start / 'vote.c'), '--semantics', 'repaired')}")
+    proof = pasted("prove", "--source", str(start / "vote.c"), "--semantics", "repaired")
+    click.echo(f"With the extra provers, prove its vote with: {proof}")
     return ExitStatus.AGREE
 
 

@@ -122,11 +122,10 @@ class Inquiry:
         self.known = known
         self._replies = list[tuple[OperationCase, list[AskedCall], OperationReply]]()
 
-    def ask(self, examination: Examination) -> None:
+    def ask(self, examination: Examination, operations: Sequence[str]) -> None:
         """Run all cases. Once the port exits on an assertion, leave out other asserting cases. Raise GivenUp."""
         avoid_assertions = False
-        implemented = examination.introduction.implemented
-        cases = (case for case in questions() if case.question.op in implemented)
+        cases = (case for case in questions() if case.question.op in operations)
         for case in cases if self.claimed.marked_nodes else map(_without_marks, cases):
             done = predicted_reply(self.claimed, case).done
             ends_badly = done is None or done.outcome != OK
