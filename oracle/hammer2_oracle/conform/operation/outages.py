@@ -3,11 +3,11 @@
 from collections.abc import Callable, Sequence
 from typing import Annotated, Literal
 
-from msgspec import Meta
+from msgspec import Meta, Struct
 
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.objects import Blockref, Chain, ClusterItem, Inode, Pfs
-from hammer2_oracle.conform.port.messages import Message, Node
+from hammer2_oracle.conform.port.messages import Node
 from hammer2_proofs.original.operations.chain_model import Model
 from hammer2_spec.vocabulary import ChainFlag, Error
 
@@ -15,7 +15,7 @@ type Write = Literal["modify", "resize", "create", "rename", "delete"]
 type Damage = Literal["none", "before the change", "after the change"]
 
 
-class Outage(Message, frozen=True):
+class Outage(Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """What goes wrong in a node's first call of one kind."""
 
     call: Write

@@ -15,7 +15,7 @@ from hammer2_oracle.conform.port.messages import DISK_CALLS
 from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.conform.recovery.stand_ins import replacing
 from hammer2_plain import failures, healing, topology, writes
-from hammer2_plain.structures import ERROR_WRITES_LOST, Chain, Item, Pfs
+from hammer2_plain.structures import ERROR_WRITES_LOST, Item, Pfs
 from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.program import Program, Run, Step, drawn, tid_text
 from hammer2_spec.vocabulary import BrefType, PfsType
@@ -102,7 +102,7 @@ class _Recorder:
     def _chain_call(self, name: str, method: Callable[..., Any], *arguments: Any) -> Any:  # noqa: ANN401 - any method
         if self._is_in_a_chain_call:  # the nodes make one call of another
             return method(*arguments)
-        chain: Chain = arguments[0].chain if isinstance(arguments[0], Item) else arguments[0]
+        chain: Any = arguments[0].chain if isinstance(arguments[0], Item) else arguments[0]
         numbers = [each.place for each in self._nodes.directories[chain.hmp] if each.chain is chain]
         self.events.append(f"{name}({f'directory {numbers[0]}' if numbers else 'the file'} on node {chain.hmp})")
         self._is_in_a_chain_call = True
@@ -191,8 +191,8 @@ def compared(of_the_port: Transcript, of_the_plain_port: Transcript, groups: Gro
     yield from drawn(of_the_port.run.client)
     if not any(CUT_SHORT in events for _, events in of_the_port.steps.values()):
         yield from _wrong_marks(of_the_port.run)
-    for number, own, plain in differences[:1]:
-        yield f"The cause is probably in step {number}, the first with other effects than those of the plain port:"
+    for name, own, plain in differences[:1]:
+        yield f"The cause is probably in step {name}, the first with other effects than those of the plain port:"
         for who, only in (("this port", own - plain), ("the plain port", plain - own)):
             if only:
                 yield f"  only {who}: {'; '.join(only)}"

@@ -188,7 +188,7 @@ class World:
         if op in RETURNS_AN_ERROR:
             return self._error()
         form = records.I32 if op == "move" else records.OPERATIONS[op][1]
-        result = form and msgspec.convert(None if done.result is UNSET else done.result, form)
+        result: Any = form and msgspec.convert(None if done.result is UNSET else done.result, form)
         match op:
             case "lookup" | "next":
                 return self._cluster(result.cluster), result.key_next or KEY_MAX + 1  # the theorem's keys do not wrap
