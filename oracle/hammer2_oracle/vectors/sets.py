@@ -232,7 +232,7 @@ def wrong_traces(trace: records.Trace, semantics: Semantics, number: int, seed: 
         random.shuffle(places)
         for n in places:
             step = EDITS[name](trace.steps[n])
-            if step is None:
+            if step is None or type(step).__struct_config__.tag == "env":  # a port could not reject that step
                 continue
             wrong = records.Trace(f"{trace.id}: {name}", trace.kind, trace.world, [*trace.steps[:n], step])
             try:

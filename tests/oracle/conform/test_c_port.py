@@ -98,7 +98,7 @@ def test_a_single_call_shows_a_mistake_after_a_disconnect_or_in_a_damaged_direct
 
 @long
 def test_the_vectors_show_both_mistakes():
-    assert run("vectors", "--semantics=repaired", "--quick", "set").exit_code == 0
+    assert run("vectors", "--semantics=repaired", "--size=quick", "--out=set").exit_code == 0
     for edits, status in (
         ((), 0),
         (BUGS["delete stores older marks"], 1),
