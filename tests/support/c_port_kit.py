@@ -48,19 +48,19 @@ BUGS = {
 """The old and the new text of each."""
 
 
-def build_c_port(*edits, flags=STRICT, compiler="cc", folder="."):
-    """Write it to a folder and build it there. Each pair of edits changes the one file that has its old text."""
+def build_c_port(*edits, flags=STRICT, compiler="cc"):
+    """Write it to the present folder and build it. Each pair of edits changes the one file that has its old text."""
     needs("clang" if compiler == "clang" else "a C compiler")
     names = [*(file.name for file in (HARNESSES / "plain").glob("*.[ch]")), "sample_hammer2.h"]
-    files = [Path(folder, name) for name in sorted(names)]
+    files = [Path(name) for name in sorted(names)]
     for file in files:
         file.unlink(missing_ok=True)
-    assert CliRunner().invoke(main, ["harness", "c-plain", str(folder)]).exit_code == 0
+    assert CliRunner().invoke(main, ["harness", "c-plain"]).exit_code == 0
     for old, new in batched(edits, 2, strict=True):
         [file] = [file for file in files if old in file.read_text()]
         file.write_text(edited(file.read_text(), old, new))
-    port = Path(folder, "port").absolute()
-    has_recovery = "#define H2O_RECOVERY" in Path(folder, "structures.h").read_text()
+    port = Path("port").absolute()
+    has_recovery = "#define H2O_RECOVERY" in Path("structures.h").read_text()
     sources = [file for file in files if file.suffix == ".c" and (has_recovery or file.name not in OF_THE_RECOVERY)]
     subprocess.run([compiler, *flags, "-o", port, *sources], check=True)
     return port

@@ -92,7 +92,7 @@ def harness(language: str, directory: Path, source: Path | None = None) -> ExitS
         build = shlex.join(["cc", "-o", "port", str(directory / SOURCE_MAIN)])
         click.echo(f"Test {source} with: {build} && {pasted('conform', '--', './port')}")
     if language == "rust":
-        project = directory.absolute() if str(directory).startswith("-") else directory
+        project = _as_an_argument(directory)
         build = shlex.join(["cargo", "build", "--release", "--manifest-path", str(project / "Cargo.toml")])
         test = pasted("conform", "--properties-only", "--accept", "partial", "--", str(project / "target/release/port"))
         click.echo(f"Test port.rs with: {build} && {test}")
@@ -107,7 +107,7 @@ def _copy_the_plain_port(folder: Path) -> ExitStatus:
     click.echo(
         f"wrote {escaped(str(homes[PLAIN_PORT]))}, and beside it its glue, its callers and the example real_disks"
     )
-    start = folder.absolute() if str(folder).startswith("-") else folder
+    start = _as_an_argument(folder)
     click.echo(f"Prove it with: {pasted('prove', '--source', str(start))}")
     click.echo(f"Test it with: {pasted('test', str(start))}")
     click.echo(f"Compare it with: {pasted('conform', '--', python(), str(start / 'port.py'))}")
@@ -120,12 +120,17 @@ def _copy_the_port_in_c(folder: Path) -> ExitStatus:
         {folder / file.name: file.read_bytes() for file in (*sorted((DIRECTORY / "plain").iterdir()), *harness_files)}
     )
     click.echo(f"wrote the port and its harness to {escaped(str(folder))}; README.md there lists the files")
-    start = folder.absolute() if str(folder).startswith("-") else folder
+    start = _as_an_argument(folder)
     click.echo(f"Build it with: cc -o port {shlex.quote(str(start))}/*.c")
     click.echo(f"Test it with: {pasted('conform', '--', './port')}")
     proof = pasted("prove", "--source", str(start / "vote.c"), "--semantics", "repaired")
     click.echo(f"With the extra provers, prove its vote with: {proof}")
     return ExitStatus.AGREE
+
+
+def _as_an_argument(folder: Path) -> Path:
+    """Return a path that a printed command cannot take for an option."""
+    return folder.absolute() if str(folder).startswith("-") else folder
 
 
 def _write(files: dict[Path, bytes]) -> None:

@@ -35,11 +35,6 @@ class OperationCase(NamedTuple):
         return is_undefined(self.expected, self.calls)
 
     @property
-    def has_a_disconnect(self) -> bool:
-        """Whether a node goes during a call."""
-        return any(getattr(getattr(call, "fx", None), "disconnects", None) for call in self.calls)
-
-    @property
     def is_real(self) -> bool:
         """Whether the operation's clusters belong to a PFS that can be set up."""
         world = self.question.world

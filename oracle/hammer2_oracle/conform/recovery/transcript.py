@@ -67,7 +67,6 @@ WITH_AN_ERROR: Final = {
 }
 """The functions whose result is noted."""
 OF_CHAINS: Final = ("lock", "lookup", "next", "modify", "create", "rename", "delete")
-NOTED: Final = {"behind": "the marks become", "unflushed": "unflushed becomes", "dropped": "dropped becomes"}
 
 
 class Transcript(NamedTuple):
@@ -140,9 +139,12 @@ class _Recorder:
         return result
 
 
-def _notes_of(pfs: Pfs) -> list[str]:
-    notes = [f"{words} {sorted(getattr(pfs, name))}" for name, words in NOTED.items()]
-    return [*notes, f"is_new becomes {pfs.is_new}", f"the client's tid becomes {tid_text(pfs.tid)}"]
+def _notes_of(pfs: Pfs, *, with_heal: bool) -> list[str]:
+    notes = [f"the marks become {sorted(pfs.behind)}"]
+    if with_heal:
+        notes += [f"unflushed becomes {sorted(pfs.unflushed)}", f"dropped becomes {sorted(pfs.dropped)}"]
+        notes.append(f"is_new becomes {pfs.is_new}")
+    return [*notes, f"the client's tid becomes {tid_text(pfs.tid)}"]
 
 
 def transcribe(program: Program, *, with_heal: bool) -> Transcript:
@@ -158,14 +160,13 @@ def transcribe(program: Program, *, with_heal: bool) -> Transcript:
                 continue
             recorder.events = []
             steps[position] = step, recorder.events
-            before = _notes_of(Pfs([], 0) if step.name == "restart" else pfs)
+            before = _notes_of(Pfs([], 0) if step.name == "restart" else pfs, with_heal=with_heal)
             try:
                 run.take(step.name, *step.arguments, faults=step.faults)
             except Exception as error:  # noqa: BLE001 - the theorem fails with any exception
                 return Transcript(steps, run, error)
             finally:
-                notes = [note for note in _notes_of(pfs) if note not in before]
-                recorder.events += [note for note in notes if with_heal or note.startswith("the ")]
+                recorder.events += [note for note in _notes_of(pfs, with_heal=with_heal) if note not in before]
     return Transcript(steps, run, None)
 
 

@@ -10,13 +10,12 @@ from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
 from tests.support.c_kit import RESOLVE, edited
-from tests.support.c_port_kit import build_c_port
+from tests.support.c_port_kit import STRICT, build_c_port
 from tests.support.paths import PORTS
 from tests.support.toolchain_kit import needs
 
 pytestmark = pytest.mark.slow
 
-STRICT = ("-std=c99", "-pedantic", "-Wall", "-Wextra", "-Werror")
 QUICK = ("--programs", "99", "--examples", "10")
 EXAMPLE = "operations_example.c"
 LOCKING = "locking_operations.c"
