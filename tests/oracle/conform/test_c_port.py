@@ -107,6 +107,7 @@ def test_the_vectors_show_both_mistakes():
     ):
         build_c_port(*edits, flags=())
         assert run("conform", "--vectors=set", "--", "./port").exit_code == status
+    assert [run("check", *accept, "receipt.jsonl").exit_code for accept in ((), ("--accept=no-recovery",))] == [3, 0]
 
 
 @pytest.mark.parametrize(

@@ -104,6 +104,7 @@ def _initial_value(_context: click.Context, _option: click.Parameter, text: str 
     Gap.KNOWN_DEFECTS,
     Gap.LINE_ORDER,
     Gap.UNREADABLE_TIMES,
+    Gap.NO_RECOVERY,
     Gap.NO_LOG,
     Gap.NO_TREE,
     Gap.NO_ACTIONS,
