@@ -76,6 +76,8 @@ class Disk:
         """The number of messages that the node's links still carry, if a cut is planned."""
         self.on_phase: Callable[[Phase], None] = lambda _: None
         """Is called at each moment at which the node could fail."""
+        self.on_message: Callable[[], None] = lambda: None
+        """Is called before each message of the node's links."""
         self.on_power_loss: Callable[[], None] = lambda: None
         self.crash_dice: Random | None = None
         """Selects the unsynced sectors that survive a crash. Without it, none does."""

@@ -9,7 +9,7 @@ from hammer2_cluster.reference import operations as op
 from hammer2_cluster.reference.inspection import disks_of
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.interleavings.cluster.interface.elements import find, make_block, make_inode, super_root
-from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Strike, Striker
+from hammer2_proofs.original.interleavings.cluster.striking import Strike, Striker
 from tests.support.reference_kit import assert_healthy
 
 pytestmark = pytest.mark.slow

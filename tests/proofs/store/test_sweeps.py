@@ -10,8 +10,8 @@ from hammer2_cluster.storage.device.device import DeviceError
 from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.original.interleavings import parts
 from hammer2_proofs.original.interleavings.__main__ import STANDARD
+from hammer2_proofs.original.interleavings.cluster.striking import Strike, Striker
 from hammer2_proofs.original.interleavings.cluster.sweeps.programs import OnReference
-from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Strike, Striker
 from hammer2_proofs.original.interleavings.cluster.sweeps.sweep import Sweep, sweeps_of
 from hammer2_proofs.store.sweeps import programs
 

@@ -31,6 +31,8 @@ class LocalWire:
 
     def _carries(self, _message: bytes) -> bool:
         disk = self._disk
+        if not self._is_lost:
+            disk.on_message()
         if not self._is_lost and disk.messages_until_cut is not None:
             disk.messages_until_cut -= 1
             if disk.messages_until_cut < 0:

@@ -51,6 +51,7 @@ class SynchronizationThread:
         self._rest: Final = rest
         self.trouble = ""
         """Why the last attempt failed."""
+        self.failures_in_a_row = 0
         self.has_given_up = False
         """Whether it waits for new activity before it retries."""
         self._activity_at_failure: tuple[object, ...] = ()
@@ -103,7 +104,6 @@ class SynchronizationThread:
             return
 
     async def _watch(self) -> None:
-        failures_in_a_row = 0
         while True:
             self._stop_work()
             await self._on.wait(self._may_go_on, f"a failure of node {self._target}")
@@ -113,17 +113,19 @@ class SynchronizationThread:
             try:
                 await self._synchronize()
                 self.trouble = ""
-                failures_in_a_row = 0
+                self.failures_in_a_row = 0
             except (DeviceError, BadVolumeError, UnavailableError, TooLate) as error:
                 if self._target in self._failures.lent:
                     continue  # a soft write has taken the node, which has not failed
                 has_freed_space = self._resync.reclaimer.drops > drops
-                has_lost_a_node = self._failures.departures > departures
                 self.trouble = str(error)
-                failures_in_a_row = 0 if has_freed_space or has_lost_a_node else failures_in_a_row + 1
-                if failures_in_a_row >= ATTEMPTS and await self._give_up_unreadable_version():
-                    failures_in_a_row = 0
-                if failures_in_a_row >= ATTEMPTS:
+                self.failures_in_a_row = 0 if has_freed_space else self.failures_in_a_row + 1
+                if self.failures_in_a_row >= ATTEMPTS and self._failures.departures == departures:
+                    if await self._give_up_unreadable_version():
+                        self.failures_in_a_row = 0
+                if self._failures.departures > departures:
+                    self.failures_in_a_row = 0
+                if self.failures_in_a_row >= ATTEMPTS:
                     if self._resync.unfit_write is not None:
                         self._failures.copy_does_not_fit(self._target, self._resync.unfit_write)
                     self._activity_at_failure = self._activity()

@@ -1,5 +1,6 @@
 """Open a session: steps 1 and 2 of the protocol, elect and recover."""
 
+from collections import Counter
 from collections.abc import Collection
 from functools import partial
 from typing import Final
@@ -20,6 +21,9 @@ from hammer2_cluster.storage.tree.promises import write_promise
 from hammer2_spec.replication.protocol.state import majority
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
 
+RESTAMP_ATTEMPTS: Final = 3
+"""A disk that takes no writes is mounted again after each, so nothing else would end them."""
+
 
 class NoRoomForSessionError(QuorumLostError):
     """Too few masters have space for a new version, even without a change. Theirs can still be read."""
@@ -37,6 +41,9 @@ class Opener:
         self._context: Final = context
         self._full: Final[set[int]] = set()
         """The nodes that have had no space for this session's stamp."""
+        self._attempts: Final = Counter[int]()
+        self._failing: Final[set[int]] = set()
+        """The nodes that have used up their attempts at that stamp."""
         self._evicted: Final[set[int]] = set()
         """The nodes that this election has disconnected, because they could not promise."""
 
@@ -158,7 +165,8 @@ class Opener:
         """Commit the adopted version as the first of the new epoch.
 
         A node that is not restamped before the session serves needs a resync, even an empty one. If too few nodes have
-        the version, wait for a copy of it or for more nodes. A node that has no space for the stamp is not asked again.
+        the version, wait for a copy of it or for more nodes. A node that has no space for the stamp is not asked again,
+        and neither is one that keeps failing.
         """
         context = self._context
         on = context.on
@@ -166,6 +174,8 @@ class Opener:
             self._restamp_node, context.client.prior_tid, context.client.tid, context.failures.present()
         )
         self._full.clear()
+        self._attempts.clear()
+        self._failing.clear()
         with on.at_most(context.recovery_ticks):
             while True:
                 with on.at_most(on.spare(context.grace)):
@@ -176,7 +186,7 @@ class Opener:
                 await on.wait(lambda: self._is_decided() or self._can_restamp_a_node(), "a resynchronization")
                 if self._is_decided() or on.is_past_deadline():
                     break
-        if self._are_too_many_full():
+        if not self._is_a_majority_left_without(self._full):
             context.end()
             raise NoRoomForSessionError(f"the disks of nodes {sorted(self._full)} are too full to open a session")
         await self._take_or_end(Action.READY, "too few masters have the last version")
@@ -185,6 +195,10 @@ class Opener:
         """Flush the adopted version with its new tid, if the node holds it. Runs at the node."""
         context = self._context
         if not self._may_restamp(node):
+            return
+        self._attempts[node] += 1
+        if self._attempts[node] > RESTAMP_ATTEMPTS:
+            self._failing.add(node)
             return
         chain = context.root_on(node)
         async with chain.volume.settling(), to_be_flushed(chain):  # excludes any change in progress
@@ -204,14 +218,15 @@ class Opener:
             self._full.add(node)
 
     def _is_decided(self) -> bool:
-        return self._context.may(Action.READY) or self._context.may(Action.GIVE_UP) or self._are_too_many_full()
+        is_hopeless = not self._is_a_majority_left_without(self._full | self._failing)
+        return self._context.may(Action.READY) or self._context.may(Action.GIVE_UP) or is_hopeless
 
-    def _are_too_many_full(self) -> bool:
+    def _is_a_majority_left_without(self, nodes: Collection[int]) -> bool:
         setup = self._context.control.setup
-        return sum(node not in self._full for node in range(setup.masters)) < majority(setup)
+        return sum(node not in nodes for node in range(setup.masters)) >= majority(setup)
 
     def _may_restamp(self, node: int) -> bool:
-        return node not in self._full and self._context.may(Action.RESTAMP, node)
+        return node not in self._full | self._failing and self._context.may(Action.RESTAMP, node)
 
     def _can_restamp_a_node(self) -> bool:
         idle = [node for node, item in enumerate(self._context.root.array) if item.chain is not None and not item.owes]

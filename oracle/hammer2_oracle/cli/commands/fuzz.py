@@ -56,6 +56,9 @@ from hammer2_proofs.support.status import ExitStatus
 @click.option(
     "--jobs", type=click.IntRange(1, 1024), help="Processes that run the machines.  [default: one per usable core]"
 )
+@click.option(
+    "--verbose", is_flag=True, help="List the largest gaps: places without a fault, and code that no run has entered."
+)
 @accept_option(Gap.SKIPPED, text="Pass even if pytest skipped most of the selected tests.")
 @scheduler_option
 @json_option
@@ -73,6 +76,7 @@ def fuzz(  # noqa: PLR0913 - one for each option
     rounds: int | None = None,
     accept: tuple[str, ...] = (),
     original_by_default: bool = False,
+    verbose: bool = False,
 ) -> ExitStatus:
     """Run the state machines in turn, with contracts on, for a time or for a number of rounds.
 
@@ -111,7 +115,15 @@ def fuzz(  # noqa: PLR0913 - one for each option
     this = record.Campaign(secrets.randbelow(2**32) if seed is None else seed, [*arguments], datetime.now(UTC))
     with connected(scheduler) as cluster, redirect_stdout(sys.stderr if as_json else sys.stdout):
         status = campaign.fuzz(
-            minutes, this, before, names, cluster, jobs or usable_cores(), rounds=rounds, accepted=accept
+            minutes,
+            this,
+            before,
+            names,
+            cluster,
+            jobs or usable_cores(),
+            rounds=rounds,
+            accepted=accept,
+            lists_gaps=verbose,
         )
     record.append(kept, this)
     if as_json:

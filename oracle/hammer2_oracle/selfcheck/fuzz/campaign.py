@@ -15,7 +15,7 @@ from typing import Final
 
 import click
 
-from hammer2_oracle.selfcheck.fuzz import closing, machines, pytest_rounds, remote
+from hammer2_oracle.selfcheck.fuzz import closing, machines, pytest_rounds, reach, remote
 from hammer2_oracle.selfcheck.fuzz.examples import NoExampleError
 from hammer2_oracle.selfcheck.fuzz.record import (
     CHANGED,
@@ -57,6 +57,7 @@ def fuzz(
     *,
     rounds: int | None = None,
     accepted: Collection[str] = (),
+    lists_gaps: bool = False,
 ) -> ExitStatus:
     """Run a campaign over the named machines, or over the tests that its arguments select, and fill in its record.
 
@@ -89,6 +90,8 @@ def fuzz(
     campaign.failing = [*dict.fromkeys(campaign.failing)]
     if campaign.failing:
         campaign.outcome = "failed"
+    for line in _reach(tally, lists_gaps=lists_gaps):
+        click.echo(line)
     return _conclude(tally, [*_restrictions(campaign, names, accepted)])
 
 
@@ -143,7 +146,7 @@ def _run_machines(schedule: Schedule, tally: Tally, cluster: DaskCluster | None,
     with others.running([*filter(None, first_rounds)]):
         while round_:
             print(remote.heading(tally.campaign, round_.seed), flush=True)
-            turns = [machines.Turn(name, round_.seed) for name in round_.turns]
+            turns = [machines.Turn(name, round_.seed, places=round_.places.get(name, {})) for name in round_.turns]
             for turn in turns:
                 _take_turn(turn, round_.turns[turn.name], schedule, tally)
                 spent[turn.name] += turn.seconds
@@ -159,6 +162,7 @@ def _take_turn(turn: machines.Turn, seconds: float | None, schedule: Schedule, t
     except KeyboardInterrupt:
         tally.add([turn], shrinks=False)
         raise
+    schedule.note_places(turn.name, turn.places)
     if turn.failed:
         schedule.note_failure(turn.name)
     tally.add([turn])
@@ -202,6 +206,28 @@ def _replay(name: str, text: str) -> machines.Replay:
     if replayed.cause:
         print(escaped(f"  cannot be replayed: {replayed.cause}"), flush=True)
     return replayed
+
+
+def _reach(tally: Tally, *, lists_gaps: bool) -> Iterator[str]:
+    """Add what the runs have reached to the record, and describe it."""
+    campaign = tally.campaign
+    for name, places in sorted(tally.places.items()):
+        campaign.places[name] = len(places)
+        campaign.faulted_places[name] = sum(map(bool, places.values()))
+    shares = [
+        f"{name} {campaign.faulted_places[name] / seen:.0%} of {seen:,}" for name, seen in campaign.places.items()
+    ]
+    if shares:
+        yield f"fuzz: share of the places that have had a fault: {', '.join(shares)}"
+    functions = reach.functions_of(campaign.runs)
+    not_entered = {name: lines for name, lines in functions.items() if name not in tally.entered}
+    campaign.functions, campaign.functions_not_entered = len(functions), len(not_entered)
+    if functions:
+        hint = "" if lists_gaps else "; --verbose lists the largest gaps"
+        count = f"{len(not_entered):,} of {len(functions):,}"
+        yield f"fuzz: functions of the implementation that no run has entered: {count}{hint}"
+    if lists_gaps:
+        yield from reach.largest_gaps(tally.places, not_entered)
 
 
 def _summary(campaign: Campaign) -> Iterator[str]:

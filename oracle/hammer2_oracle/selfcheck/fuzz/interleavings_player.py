@@ -6,6 +6,7 @@ from typing import Final
 from hammer2_oracle.selfcheck.fuzz.examples import Step
 from hammer2_oracle.selfcheck.fuzz.player import Player, not_enabled, require_parameters
 from hammer2_proofs.original.interleavings import Bounds
+from hammer2_proofs.original.interleavings.subject import Step as MachineStep
 from hammer2_proofs.support.machines import Simplifications, StaleStepError
 from hammer2_proofs.support.shrinking import without_blocks
 
@@ -40,12 +41,8 @@ class InterleavingsPlayer(Player):
             return
         if not self.machine.rule_calls:
             raise not_enabled(step)
-        for enabled in self.machine.enabled_steps():
-            if Step(enabled.rule, dict(enabled.arguments)) == step:
-                self.machine.take(enabled)
-                self.machine.check()
-                return
-        raise StaleStepError(f"{step} is not enabled, or is no longer a step of the machine")
+        if not self.machine.take_if_enabled(MachineStep.of(step.rule, **step.arguments)):
+            raise StaleStepError(f"{step} is not enabled, or is no longer a step of the machine")
 
     def finish(self) -> None:
         """See ``Player``."""

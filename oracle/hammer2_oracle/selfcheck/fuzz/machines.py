@@ -22,7 +22,7 @@ from hypothesis.reporting import with_reporter
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
 from hammer2_cluster.core.program import pasted
-from hammer2_oracle.selfcheck.fuzz import failed_runs
+from hammer2_oracle.selfcheck.fuzz import failed_runs, reach
 from hammer2_oracle.selfcheck.fuzz.examples import (
     MAX_TOKEN_CHARACTERS,
     NoExampleError,
@@ -35,6 +35,7 @@ from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, UNCONFIR
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS
 from hammer2_oracle.selfcheck.fuzz.shrinking import shrink_steps
 from hammer2_oracle.terminal.interrupts import Block, insistent_interrupts
+from hammer2_proofs.support.aiming import Aim, Places
 from hammer2_proofs.support.backend import BACKEND
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.machines import StaleStepError, own_exception
@@ -81,6 +82,10 @@ class Turn:
     """The steps, and whatever else the machine counts."""
     failed: FailedRun | None = None
     """Set as soon as a run fails, and replaced by each smaller one, so that Ctrl-C does not lose it."""
+    places: Places = field(default_factory=dict)
+    """Those that earlier turns have passed on, and its own."""
+    entered: set[str] = field(default_factory=set)
+    """The functions of the implementation that its process has entered."""
 
     @property
     def steps(self) -> int:
@@ -121,6 +126,7 @@ class Turn:
             if is_enough():
                 raise _SearchOver
 
+        reach.note_functions()
         began = time.monotonic()
         try:
             _search(self, hypothesis.seed(self.seed), settings(SETTINGS, backend=BACKEND), before_run)
@@ -128,6 +134,7 @@ class Turn:
             self.failed = failed_run(error)
         finally:
             self.seconds += time.monotonic() - began
+            self.entered = {*reach.ENTERED}
 
     def shrink(self) -> None:
         """Shrink the failure, if there is one. If its steps do not repeat it, they are no test of a fix."""
@@ -150,15 +157,20 @@ def _search(turn: Turn, source: Callable[[Any], Any], limits: settings, before_r
     """Let Hypothesis run a machine until a run fails, and note the results in the turn.
 
     The machine may set its own ``rules_per_run``, and keep ``counts`` of its own, with those of its steps.
+    If it has the attribute ``aim``, it gets one.
     """
     machine_class = resolve_name(MACHINES[turn.name])
     limits = settings(limits, stateful_step_count=getattr(machine_class, "rules_per_run", limits.stateful_step_count))
+    aim = Aim(turn.places, turn.seed)
 
     def make() -> RuleBasedStateMachine:
         check_interrupts()
         before_run()
         restart_cpu_limit()
         player = new_player(turn.name)
+        if hasattr(player.machine, "aim"):
+            aim.begin_run()
+            player.machine.aim = aim
         _watch(player, turn, check_interrupts)
         return cast("RuleBasedStateMachine", player.machine)
 

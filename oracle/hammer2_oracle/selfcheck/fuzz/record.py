@@ -60,6 +60,13 @@ class Campaign(msgspec.Struct):
     """What the campaign left out, as every command writes it."""
     machine_seconds: dict[str, float] = {}
     """Real time per machine, summed over the jobs, without shrinking."""
+    places: dict[str, int] = {}
+    """For each machine that aims its faults: the places that its runs have passed."""
+    faulted_places: dict[str, int] = {}
+    """Those of them that have had a fault."""
+    functions: int = 0
+    """The functions of the implementation that the machines are meant to test."""
+    functions_not_entered: int = 0
 
 
 def read_campaigns(kept: Path) -> list[Campaign]:

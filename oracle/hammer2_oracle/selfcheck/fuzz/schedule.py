@@ -5,9 +5,11 @@ A turn ends with the run that is in progress, so it overruns its time. Later rou
 
 import threading
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from copy import deepcopy
 from typing import Final, NamedTuple
 
 from hammer2_oracle.selfcheck.fuzz.registry import WEIGHTS
+from hammer2_proofs.support.aiming import Places, merge
 
 TURN_SECONDS: Final = 30
 """The usual turn of the machine with the largest share."""
@@ -20,6 +22,8 @@ class Round(NamedTuple):
     seed: int
     turns: dict[str, float | None]
     """The seconds of each machine, or None for a fixed number of runs."""
+    places: Mapping[str, Places] = {}
+    """For each machine, those of the turns that have ended. Its turn adds to them."""
 
 
 class Schedule:
@@ -31,6 +35,7 @@ class Schedule:
         self._seeds: Final = iter(seeds)
         self._left: Final = left
         self._lock: Final = threading.Lock()
+        self._places: Final[dict[str, Places]] = {}
 
     def next_round(self, spent: Mapping[str, float]) -> Round | None:
         """Return a round for a job that has spent so many seconds on each machine. Its first is never too late."""
@@ -40,10 +45,15 @@ class Schedule:
             if (seed := next(self._seeds, None)) is None:
                 return None
             if self._left is None:
-                return Round(seed, dict.fromkeys(self._names))
+                return Round(seed, dict.fromkeys(self._names))  # without places, or it would depend on the other jobs
             weights = [WEIGHTS[name] for name in self._names]
             seconds = min(self._left(), TURN_SECONDS * sum(weights) / max(weights))
-            return Round(seed, divided(self._names, seconds, spent))
+            return Round(seed, divided(self._names, seconds, spent), deepcopy(self._places))
+
+    def note_places(self, name: str, places: Places) -> None:
+        """Pass the places of a turn on to the later rounds of all jobs."""
+        with self._lock:
+            merge(self._places.setdefault(name, {}), places)
 
     def note_failure(self, name: str) -> None:
         """Under a time limit a machine that fails drops out, because it would find the same defect again."""

@@ -8,6 +8,7 @@ from hammer2_oracle.selfcheck.fuzz.failed_runs import FailedRun
 from hammer2_oracle.selfcheck.fuzz.machines import Turn, failure_of
 from hammer2_oracle.selfcheck.fuzz.record import Campaign
 from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.support.aiming import Places, merge
 from hammer2_proofs.support.progress import progress_display
 
 
@@ -18,6 +19,8 @@ class Tally:
         self.campaign: Final = campaign
         self.failures: Final[dict[str, tuple[str, FailedRun]]] = {}
         """The machine and the run of each failing command."""
+        self.places: Final[dict[str, Places]] = {}
+        self.entered: Final[set[str]] = set()
         self._kinds: Final[set[tuple[str, str]]] = set()
 
     def add(self, turns: Sequence[Turn], *, shrinks: bool = True) -> None:
@@ -54,6 +57,9 @@ class Tally:
 
     def _count(self, turn: Turn) -> None:
         campaign = self.campaign
+        if turn.places:
+            merge(self.places.setdefault(turn.name, {}), turn.places)
+        self.entered.update(turn.entered)
         campaign.passed += turn.passed
         campaign.runs[turn.name] = campaign.runs.get(turn.name, 0) + turn.passed
         campaign.steps[turn.name] = campaign.steps.get(turn.name, 0) + turn.steps

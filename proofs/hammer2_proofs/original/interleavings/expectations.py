@@ -84,9 +84,15 @@ class Snapshot(NamedTuple):
     """By Target: the legal contents when it was taken."""
     outcome: Reply | None = None
     """The answer that has ended its lock."""
+    deleters: frozenset[int] = frozenset()
+    """The clients that have deleted it under the locks that they hold."""
+    deletions: frozenset[Reply] = frozenset()
+    """The answers that have ended such locks."""
 
     def after_lock(self, answer: Answer) -> "Snapshot":
         """Return the snapshot after an answer that ends some client's lock."""
+        if answer.client in self.deleters:
+            return self._replace(deleters=self.deleters - {answer.client}, deletions=self.deletions | {answer.reply})
         is_its_lock = self.outcome is None and self.client == answer.client
         return self._replace(outcome=answer.reply) if is_its_lock else self
 
@@ -125,6 +131,12 @@ class Expectations(NamedTuple):
         if answer.reply is Reply.SNAPSHOT_TAKEN:
             taken = Snapshot(answer.content, answer.client, tuple(register.possible for register in self.registers))
             return self._replace(snapshots=(*self.snapshots, taken))
+        if answer.reply is Reply.SNAPSHOT_DELETED:
+            snapshots = (
+                each._replace(deleters=each.deleters | {answer.client}) if each.label == answer.content else each
+                for each in self.snapshots
+            )
+            return self._replace(snapshots=tuple(snapshots))
         register = self.registers[answer.target]
         attempt = self.attempts[answer.client]
         match answer.reply:
@@ -174,6 +186,12 @@ def last_contents(writes: Sequence[SoftWrite]) -> list[Content]:
     """Return the contents of one node's writes that their writer has not replaced."""
     replaced_contents = {write.content for write, following in pairwise(writes) if following.base == write.content}
     return [write.content for write in writes if write.content not in replaced_contents]
+
+
+def unseen_contents(writes: Sequence[SoftWrite]) -> list[Content]:
+    """Return those of the last contents that no later writer has seen. With one writer, they are all."""
+    bases = {write.base for write in writes}
+    return [content for content in last_contents(writes) if content not in bases]
 
 
 def _without_effective(writes: tuple[SoftWrite, ...], committed: Collection[Content]) -> tuple[SoftWrite, ...]:

@@ -16,6 +16,7 @@ from hammer2_proofs.original.interleavings.expectations import (
     Register,
     Snapshot,
     last_contents,
+    unseen_contents,
 )
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
@@ -296,10 +297,14 @@ def _committed_merges(now: Situation) -> Iterator[tuple[Merge, FileState, list[S
 
 
 def a_soft_write_takes_effect_once(now: Situation) -> Iterator[str]:
-    """A merge stores each write that is left, as the file or as a copy that it names, and stores nothing else."""
+    """A merge stores each write that is left, as the file or as a copy that it names, and stores nothing else.
+
+    If a client has saved again after the write of another, the merge may also replace that client's earlier write.
+    """
     for merge, after, writes in _committed_merges(now):
         new_file = [] if after.content == merge.before.content else [after.content]
-        if Counter([*new_file, *after.copies]) != Counter([*last_contents(writes), *merge.before.copies]):
+        least, most = (Counter([*left(writes), *merge.before.copies]) for left in (unseen_contents, last_contents))
+        if not least <= Counter([*new_file, *after.copies]) <= most:
             yield f"a merge of {last_contents(writes)} has turned {merge.before} into {after}"
         if untold := set(after.copies).difference(merge.before.copies, merge.told):
             yield f"a merge has not named its copies of {untold}"
@@ -381,15 +386,25 @@ def past_after(before: Situation, now: Situation, *, is_fault: bool) -> Past:
 def a_snapshot_holds_the_acknowledged_content(now: Situation) -> Iterator[str]:
     """Every copy keeps the contents from the time of the call. After the commit, a majority of the masters has one."""
     on_disks = [dict(node.snapshots) for node in now.seen.nodes]
-    for label, _, possible, outcome in now.expected.snapshots:
+    for label, _, possible, outcome, _, deletions in now.expected.snapshots:
         copies = {number: on_disk[label] for number, on_disk in enumerate(on_disks) if label in on_disk}
         for number, contents in copies.items():
             if any(content not in legal for content, legal in zip(contents, possible, strict=True)):
                 yield f"{label!r} on node {number} has {contents}, expected one of each of {possible}"
         if len(set(copies.values())) > 1:
             yield f"the copies of {label!r} differ: {copies}"
-        if outcome is Reply.ACKNOWLEDGED and len(copies.keys() & now.seen.masters) < now.majority:
+        is_kept = outcome is Reply.ACKNOWLEDGED and deletions.isdisjoint({Reply.ACKNOWLEDGED, Reply.UNKNOWN})
+        if is_kept and len(copies.keys() & now.seen.masters) < now.majority:
             yield f"{label!r} was acknowledged, but only nodes {list(copies)} have it"
+
+
+def a_deleted_snapshot_stays_deleted(now: Situation) -> Iterator[str]:
+    """After the commit, the newest disk of every majority of the masters lacks it."""
+    deleted = {each.label for each in now.expected.snapshots if Reply.ACKNOWLEDGED in each.deletions}
+    for survivors in combinations(now.seen.masters, now.majority) if deleted else ():
+        newest = max((now.seen.nodes[number] for number in survivors), key=lambda node: node.tid)
+        for label in deleted.intersection(dict(newest.snapshots)):
+            yield f"masters {list(survivors)} have {label!r}"
 
 
 def a_failed_snapshot_leaves_nothing(now: Situation) -> Iterator[str]:
@@ -431,6 +446,7 @@ OF_VOLUMES: Final = (
     a_crash_damages_no_version,
     each_block_counts_its_references,
     a_snapshot_holds_the_acknowledged_content,
+    a_deleted_snapshot_stays_deleted,
     a_failed_snapshot_leaves_nothing,
 )
 """Only the reference cluster shows blocks and snapshots. The model checks a snapshot within its call."""

@@ -1,6 +1,8 @@
 """Disks in memory that fail as planned, and a link to them that needs no thread and no clock."""
 
+from collections import Counter
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from enum import StrEnum
 from random import Random
 from typing import Any, Final, NoReturn
@@ -11,6 +13,7 @@ from hammer2_cluster.storage.device.device import BusyError, ReadError, WriteErr
 from hammer2_cluster.storage.device.faults import FOR_EVER, Fault, FaultyDevice, Kind, Operation
 from hammer2_cluster.storage.tree.layout import UNIT_BYTES, header_offset
 from hammer2_proofs.plain.disks.example import real_disks
+from hammer2_proofs.support.aiming import Sort
 
 FLIPPED_BYTE: Final = 0xF8
 """In an inode, this byte is part of the file's size."""
@@ -46,6 +49,23 @@ _BEFORE_THE_CALL: Final = {
     Mishap.HOST_IS_FULL: (Kind.FULL, FOR_EVER),
     Mishap.HANGS: (Kind.HANG, 1),
 }
+_OF_READS: Final = {
+    Mishap.READ_FAILS: Sort.SINGLE,
+    Mishap.READ_IS_FLIPPED: Sort.SINGLE,
+    Mishap.READS_KEEP_FAILING: Sort.LASTING,
+    Mishap.HANGS: Sort.OUTAGE,
+}
+_OF_SYNCS: Final = {
+    **dict.fromkeys((Mishap.WRITE_FAILS, Mishap.WRITE_IS_TORN, Mishap.WRITE_IS_UNCONFIRMED), Sort.SINGLE),
+    Mishap.WRITES_KEEP_FAILING: Sort.LASTING,
+    **dict.fromkeys((Mishap.HANGS, Mishap.CLIENT_DIES, Mishap.POWER_FAILS), Sort.OUTAGE),
+}
+MISHAPS_OF: Final = {
+    Operation.READ: _OF_READS,
+    Operation.WRITE: {**_OF_SYNCS, Mishap.HOST_IS_FULL: Sort.LASTING},
+    Operation.SYNC: _OF_SYNCS,
+}
+"""Those for which a call is a chance."""
 
 
 class Crash(BaseException):
@@ -61,6 +81,15 @@ class _Hanging(NeverWaits):
         raise _Hung(why)
 
 
+@dataclass(slots=True, eq=False)
+class _Front(FaultyDevice):
+    before_a_call: Callable[[Operation], None] = lambda _: None
+
+    async def _suffer(self, operation: Operation, offset: int, length: int) -> list[Fault]:
+        self.before_a_call(operation)
+        return await super()._suffer(operation, offset, length)
+
+
 class Drive(Disk):
     """A disk that one link can open at a time, and whose bad sectors last until they are written."""
 
@@ -72,21 +101,37 @@ class Drive(Disk):
         self.on_erasure: Callable[[], None] = lambda: None
         self.has_a_late_call = False
         self._is_open = False
-        self._front: Final = FaultyDevice(self, _Hanging())
+        self._front: Final = _Front(self, _Hanging())
         self._in_the_call: list[tuple[Mishap, Fault]] = []
         self._planned: list[tuple[Fault, int]] = []
 
     def plan(self, mishaps: Iterable[tuple[Mishap, int]]) -> None:
         """Let each mishap come at its nth chance, and no other."""
         self._front.faults, self._in_the_call, self._planned = [], [], []
+        self._front.before_a_call = lambda _: None
         for mishap, chance in mishaps:
-            kind, times = _BEFORE_THE_CALL.get(mishap, (Kind.WRITE_ERROR, 1))
-            fault = Fault(kind, times=times, after=chance - 1, bit=8 * FLIPPED_BYTE)
-            self._planned.append((fault, times))
-            if mishap in _BEFORE_THE_CALL:
-                self._front.faults.append(fault)
-            else:
-                self._in_the_call.append((mishap, fault))
+            self._add(mishap, chance)
+
+    def ask(self, choose: Callable[[Operation], Mishap | None], note: Callable[[Mishap, int], None]) -> None:
+        """Ask before each call for a mishap, until there is one. ``note`` gets what ``plan`` needs to repeat it."""
+        calls = Counter[Operation]()
+
+        def before_a_call(operation: Operation) -> None:
+            calls[operation] += 1
+            if self.has_power and not self._planned and (mishap := choose(operation)):
+                self._add(mishap, chance=1)
+                note(mishap, sum(calls[each] for each in Operation if mishap in MISHAPS_OF[each]))
+
+        self._front.before_a_call = before_a_call
+
+    def _add(self, mishap: Mishap, chance: int) -> None:
+        kind, times = _BEFORE_THE_CALL.get(mishap, (Kind.WRITE_ERROR, 1))
+        fault = Fault(kind, times=times, after=chance - 1, bit=8 * FLIPPED_BYTE)
+        self._planned.append((fault, times))
+        if mishap in _BEFORE_THE_CALL:
+            self._front.faults.append(fault)
+        else:
+            self._in_the_call.append((mishap, fault))
 
     @property
     def is_struck(self) -> bool:

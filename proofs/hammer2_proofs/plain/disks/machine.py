@@ -7,10 +7,12 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from hammer2_cluster.storage.tree.layout import HEADER_COUNT, PROMISE_OFFSET, header_offset, leaf_offset, node_offset
+from hammer2_proofs.plain.disks.aimed_mishaps import AimedMishaps
 from hammer2_proofs.plain.disks.drives import Mishap
 from hammer2_proofs.plain.disks.program import Program
 from hammer2_proofs.plain.disks.run import Run
 from hammer2_proofs.plain.sequences.program import Plan, Step
+from hammer2_proofs.support.aiming import Aim
 from hammer2_proofs.support.machines import Simplifications, own_exception
 from hammer2_proofs.support.shrinking import without_blocks
 
@@ -21,6 +23,7 @@ DISKS: Final = (
 )
 """The KiB of the nodes, and the bytes of a block. Small blocks need indirect ones, and large ones fill the disks."""
 METADATA: Final = (*map(header_offset, range(HEADER_COUNT)), PROMISE_OFFSET, node_offset(0, 0), leaf_offset(0, 1))
+FIRST_STEPS: Final = (Step("heal"), Step("put", ("a", 300, 0)), Step("flush"))
 
 PICKS: Final = st.sampled_from(range(60))
 """A rule takes a pick modulo the number of candidates. Unlike ``integers``, this prefers none."""
@@ -52,28 +55,43 @@ class DisksMachine(RuleBasedStateMachine):
     """One client of the plain port keeps files on the real chain layer, while its disks fail."""
 
     rules_per_run: ClassVar[int] = 25
-    simplifications: ClassVar[Simplifications] = dict.fromkeys(("faults", "before", "after"), without_blocks)
+    simplifications: ClassVar[Simplifications] = {"faults": without_blocks}
     run: Run
     program: Program
+    aim: Aim | None = None
+    """Set by ``fuzz``. It adds faults to the steps that have none."""
 
     @initialize(roles=st.sampled_from(CLUSTERS), disks=st.sampled_from(DISKS), seed=PICKS)
     def begin(self, roles: str, disks: tuple[tuple[int, ...], int], seed: int) -> None:
         """Format the disks, and store a first file."""
         self.program = Program((roles, *disks, seed), ())
         self.run = self.program.begin()
-        self.take("heal")
-        self.take("put", "a", 300, 0)
-        self.take("flush")
+        for name, arguments, _ in FIRST_STEPS:
+            self.take_as_given(name, arguments, ())
+
+    def take_as_given(self, name: str, arguments: tuple[Any, ...], faults: Plan) -> None:
+        """Take a step, and add it to the program."""
+        self._note(Step(name, arguments, faults))
+        self.run.take(name, *arguments, faults=faults)
 
     def take(self, name: str, *arguments: Any, faults: Plan = ()) -> None:
-        """Take a step, and add it to the program."""
-        self.program = self.program._replace(steps=(*self.program.steps, Step(name, arguments, faults)))
-        self.run.take(name, *arguments, faults=faults)
+        """The same, but a step without faults may get aimed ones."""
+        if self.aim is None or faults:
+            self.take_as_given(name, arguments, faults)
+            return
+        aimed = AimedMishaps(self.aim, self.run.cluster)
+        try:
+            self.run.take(name, *arguments, ask=aimed.ask)
+        finally:
+            self._note(Step(name, arguments, tuple(aimed.faults)))
+
+    def _note(self, step: Step) -> None:
+        self.program = self.program._replace(steps=(*self.program.steps, step))
 
     def teardown(self) -> None:
         """The faults stop."""
         if hasattr(self, "run") and own_exception(self) is None:
-            self.take("recover")
+            self.take_as_given("recover", (), ())
 
     def node(self, pick: int) -> int:
         """Return a slot."""

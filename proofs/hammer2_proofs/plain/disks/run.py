@@ -2,7 +2,7 @@
 
 import errno
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from random import Random
 from typing import Any, Final, NamedTuple
 
@@ -11,7 +11,7 @@ from hammer2_cluster.storage.tree.references import unaccounted
 from hammer2_proofs.plain.disks import model
 from hammer2_proofs.plain.disks.cluster import Cluster
 from hammer2_proofs.plain.disks.contents import Contents, files_in, newest_generation, used_bytes
-from hammer2_proofs.plain.disks.drives import Crash, Mishap
+from hammer2_proofs.plain.disks.drives import Crash, Drive, Mishap
 from hammer2_proofs.plain.disks.example import real_disks
 from hammer2_proofs.plain.disks.model import Tree
 from hammer2_proofs.plain.sequences.media import EPOCH
@@ -67,8 +67,13 @@ class Run:
         """The client's memory."""
         return self.cluster.files.nodes
 
-    def take(self, name: str, *arguments: Any, faults: Plan = ()) -> None:
-        """Take a step, and check it. A fault is (node, mishap, n), and comes at its nth chance in this step."""
+    def take(
+        self, name: str, *arguments: Any, faults: Plan = (), ask: Callable[[int, Drive], None] | None = None
+    ) -> None:
+        """Take a step, and check it. A fault is (node, mishap, n), and comes at its nth chance in this step.
+
+        ``ask`` is for ``fuzz``. It gets each node with its drive, and lets that choose its own fault.
+        """
         restart_cpu_limit()
         cluster = self.cluster
         if name in EVENTS:
@@ -82,6 +87,8 @@ class Run:
             raise ValueError(f"there is no step {name!r}; the steps are {', '.join(ON_PATHS + STORING + EVENTS)}")
         for slot, drive in enumerate(cluster.drives):
             drive.plan((Mishap(kind), chance) for node, kind, chance in faults if node == slot)
+            if ask is not None:
+                ask(slot, drive)
         volumes, crash = [*self.nodes.volumes.values()], None
         try:
             with without_the_contracts_of_the_vote():

@@ -133,6 +133,7 @@ RULES: Final[Mapping[str, Mapping[str, Sequence[object]]]] = {
         "client": _CLIENTS,
         "skips": (0, 0, 1, 2, 5),
     },
+    "fault_at": {"node": _NODES, "point": (*map(str, Point),), "skips": range(6), "strike": STRIKES},
     "outage": {
         "client": _CLIENTS,
         "kind": ("move", "move", "remove", "get", "get", *_KINDS),

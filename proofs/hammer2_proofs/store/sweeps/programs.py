@@ -25,8 +25,8 @@ from hammer2_cluster.store.api.client.space import compact_nodes
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_proofs.original.interleavings.cluster.striking import Striker
 from hammer2_proofs.original.interleavings.cluster.sweeps.ledger import Ledger, Version, require_no_conflict
-from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Striker
 from hammer2_proofs.original.interleavings.invariants import HEALING, violation
 from hammer2_proofs.store.stateful.simulator.images import Image
 from hammer2_spec.vocabulary import SET_COUNT, PfsType

@@ -26,7 +26,6 @@ from hammer2_oracle.cli import main
 from hammer2_oracle.selfcheck.fuzz import closing, failed_runs, job, machines, record, remote, shrinking
 from hammer2_oracle.selfcheck.fuzz.examples import example_in
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, PLAYERS, RUNS
-from hammer2_oracle.selfcheck.fuzz.schedule import Round
 from hammer2_proofs.support.status import ExitStatus
 
 KEPT = Path(".hypothesis/campaigns.jsonl")
@@ -317,7 +316,7 @@ def test_a_failure_that_all_jobs_meet_is_shrunk_and_kept_once(monkeypatch):
         return msgspec.json.encode(turn).decode()
 
     def run(step, *_):
-        output = outputs[msgspec.json.decode(step.command[-1], type=Round).seed]
+        output = outputs[job.round_in(step.command[-1:]).seed]
         return SimpleNamespace(status=ExitStatus.AGREE, output=output)
 
     outputs = {seed: output_of(seed) for seed in range(1, 5)}

@@ -85,6 +85,18 @@ def snapshot(lock: reference.Lock, label: bytes) -> None:
     _expect_success(lock, lock.call(operations.snapshot, lock.cluster, label.decode()), lock.cluster)
 
 
+def delete_snapshot(lock: reference.Lock, label: bytes) -> None:
+    """Delete a snapshot, which lies beside the locked directory."""
+    _expect_success(lock, 0, lock.cluster)
+    above = _parent_of(lock, lock.cluster)
+    found = _look_up(lock, above, operations.dirhash(label))
+    if found is None:
+        raise violation("a_snapshot_holds_the_acknowledged_content", f"a lookup does not find {label!r}")
+    _expect_success(lock, lock.call(operations.delete, above, found, Delete.PERMANENT), found)
+    lock.call(operations.unlock, found)
+    lock.call(operations.unlock, above)
+
+
 def move(lock: reference.Lock, old_key: int, new_key: int, by: str) -> bytes:
     """Move an entry of the locked directory to a free key without editing it. Return the name that it is listed by."""
     parent = _directory_of(lock)

@@ -10,6 +10,7 @@ from hammer2_cluster.reference.inspection import engine_of
 from hammer2_cluster.replication.engine import Engine
 from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.tree.inode_data import TABLE_AT
+from hammer2_proofs.original.interleavings.cluster.failing_disk import FailingDisk
 from hammer2_proofs.original.interleavings.failures import Failure, failure_of
 
 _FLIPPED_BIT: Final = 8 * TABLE_AT
@@ -29,6 +30,9 @@ def cancel_disk_error(engine: Engine[Any], node: int) -> None:
 
 def is_faulted(engine: Engine[Any], node: int) -> bool:
     """Return whether an error has struck a node since ``forget_disk_errors``."""
+    disk = deref(engine.devices[node]).below
+    if isinstance(disk, FailingDisk) and disk.errors:
+        return True
     return any(not fault.times for fault in _faults_of(engine, node))
 
 
@@ -41,6 +45,8 @@ def forget_disk_errors(engine: Engine[Any], node: int) -> None:
     """Let the errors that have struck a node excuse nothing any more, unless its root has one until the next lock."""
     if not engine.failures.root(node).error:
         _faults_of(engine, node)[:] = [fault for fault in _faults_of(engine, node) if fault.times]
+        if isinstance(disk := deref(engine.devices[node]).below, FailingDisk):
+            disk.forget_errors()
 
 
 def first_failure(run: Callable[[int], bool], source: str) -> Failure | None:

@@ -1,6 +1,7 @@
 """The rules ``soft_write`` and ``merge`` on the reference cluster."""
 
 from collections.abc import Mapping
+from enum import Enum, auto
 
 from hammer2_cluster import reference
 from hammer2_cluster.core.errors import DamagedError
@@ -19,20 +20,35 @@ from hammer2_proofs.original.interleavings.subject import Answer, FileState, Mem
 from hammer2_spec.vocabulary import PfsType
 
 
+class Base(Enum):
+    """A base that the writer neither reads nor names."""
+
+    ITS_OWN = auto()
+    """The content that this client last read or wrote on this node, which the cluster must remember."""
+
+
 def soft_write(
-    cluster: reference.ReferenceCluster, client: int, node: int, data: bytes, seen: bytes | None
+    cluster: reference.ReferenceCluster,
+    client: int,
+    node: int,
+    data: bytes,
+    memory: dict[tuple[int, int], bytes],
+    base: bytes | Base | None,
 ) -> list[Answer]:
     """Write to a soft master. Only a fault of that node may prevent it; its disk then tells the outcome.
 
-    seen: the content that the writer remembers, or None if it reads the file now.
+    memory: the content that each client has seen on each node. base: with None, the writer reads the file now.
     """
     masters = sum(other.type == PfsType.MASTER for other in cluster.nodes)
     write = None
     try:
         with cluster.lock(client, soft=node) as file:
             check_vote(Vote(masters, (Member(node, PfsType.SOFT_MASTER, cluster.nodes[node].tid),), file.decision))
-            write = SoftWrite(node, file.data if seen is None else seen, data)
-            file.modify(data, base=seen)
+            if base is not Base.ITS_OWN:
+                memory[client, node] = file.data if base is None else base
+            write = SoftWrite(node, memory.get((client, node), b""), data)
+            file.modify(data, base=base if isinstance(base, bytes) else None)
+        memory[client, node] = data
     except (StoreError, DamagedError, UnknownOutcomeError) as error:
         if not is_down_or_faulted(cluster, node):
             raise
@@ -61,6 +77,8 @@ def merge(
             cluster.fail(failing, during=phase)
         for failing, messages in planned_cuts.items():
             cluster.cut(failing, after=messages)
+    if cluster.nodes[node].state is NodeState.FAILED:
+        return answers
     try:
         conflicts = cluster.merge(node, client, halfway=halfway)
     except UnknownOutcomeError:

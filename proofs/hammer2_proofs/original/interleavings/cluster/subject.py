@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
 from typing import Final, cast
@@ -11,8 +11,10 @@ from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import LockState, NodeState, NoQuorumError, UnknownOutcomeError, WouldBlockError
 from hammer2_cluster.reference.inspection import engine_of
+from hammer2_cluster.replication.resynchronization.resync_worker import ATTEMPTS
 from hammer2_proofs.original.interleavings.cluster import calls, disk_errors, read_only, soft
 from hammer2_proofs.original.interleavings.cluster.observer import Entries, content_of, observation_of
+from hammer2_proofs.original.interleavings.cluster.step_faults import end_bad_sectors, failing_disks
 from hammer2_proofs.original.interleavings.invariants import quorum_of
 from hammer2_proofs.original.interleavings.subject import MOVED, Answer, Feature, Observation, Reply, Step, Target
 
@@ -36,6 +38,7 @@ class _Request:
     """The entries that a locked directory has shown since its last change."""
     retained: int | None = None
     """For a read-only lock: its complete member after the last step."""
+    deleted_snapshots: set[bytes] = field(default_factory=set)
 
 
 class ReferenceSubject:
@@ -48,6 +51,8 @@ class ReferenceSubject:
         self._requests: Final[dict[int, _Request]] = {}
         self._remembered: Final = [node.data for node in cluster.nodes]
         """By node: the content that its soft writer last read or wrote."""
+        self._seen_by_clients: Final[dict[tuple[int, int], bytes]] = {}
+        """The same by client and node, for the writers that leave their base to the cluster."""
         self._entries_written = 0
         self._snapshot_numbers: Final = count(1)
         self._paused_workers: Final[set[int]] = set()
@@ -88,6 +93,7 @@ class ReferenceSubject:
         self._cluster.cancel_planned_failures()
         for node in range(len(self._seen.nodes)):
             disk_errors.cancel_disk_error(engine_of(self._cluster), node)
+        end_bad_sectors(self._cluster, len(self._seen.masters))
 
     def close(self) -> None:
         """See ``Subject``."""
@@ -168,20 +174,30 @@ class ReferenceSubject:
 
     def _resync(self, node: int, halfway: bool = False) -> Answer | None:
         is_unhindered = not (halfway or self._seen.locks or self._seen.nodes_in(NodeState.RESYNCING))
+        disk = failing_disks(self._cluster)[node]
+        errors_before = disk.errors
         try:
             is_in_sync = self._cluster.resync(node, halfway=halfway)
         except NoQuorumError:
             mounted_masters = frozenset(self._seen.masters).intersection(self._cluster.mounted_nodes)
             return Answer(Reply.REFUSED, None, able_masters=mounted_masters)
-        if is_unhindered and not is_in_sync and self._cluster.nodes[node].state is not NodeState.FAILED:
+        keeps_failing = disk.errors - errors_before >= ATTEMPTS  # its worker then waits for another request
+        if (
+            is_unhindered
+            and not (is_in_sync or keeps_failing)
+            and self._cluster.nodes[node].state is not NodeState.FAILED
+        ):
             return Answer(Reply.REFUSED, None, able_masters=self._masters_in_sync())
         return None
 
     def _soft_write(self, client: int, node: int, data: bytes, from_memory: bool = False) -> list[Answer]:
         seen = self._remembered[node] if from_memory else None
-        if answers := soft.soft_write(self._cluster, client, node, data, seen):
+        if answers := soft.soft_write(self._cluster, client, node, data, self._seen_by_clients, seen):
             self._remembered[node] = data
         return answers
+
+    def _soft_save(self, client: int, node: int, data: bytes) -> list[Answer]:
+        return soft.soft_write(self._cluster, client, node, data, self._seen_by_clients, soft.Base.ITS_OWN)
 
     def _merge(self, client: int, node: int, halfway: bool = False) -> list[Answer]:
         return soft.merge(self._cluster, client, node, self._masters_in_sync(), halfway=halfway)
@@ -205,6 +221,19 @@ class ReferenceSubject:
         with self._giving_up_on_refusal(client) as lock, self._leaving_its_inode(client):
             calls.snapshot(lock, label)
         return Answer(Reply.SNAPSHOT_TAKEN, client, label) if lock.state is LockState.HELD else None
+
+    def _delete_snapshot(self, client: int) -> Answer | None:
+        """Delete the oldest one that the last commit has left."""
+        request = self._requests[client]
+        with self._giving_up_on_refusal(client) as lock, self._leaving_its_inode(client):
+            calls.require_quorum(lock)
+            labels = self._cluster.snapshots(lock.decision.quorum[0]).keys() - request.deleted_snapshots
+            if labels:
+                label = min(labels, key=lambda each: (len(each), each))
+                calls.delete_snapshot(lock, label)
+                request.deleted_snapshots.add(label)
+                return Answer(Reply.SNAPSHOT_DELETED, client, label)
+        return None
 
     @contextmanager
     def _giving_up_on_refusal(self, client: int) -> Iterator[reference.Lock]:

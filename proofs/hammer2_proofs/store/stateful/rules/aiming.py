@@ -22,6 +22,7 @@ ACTIVITIES: Final = {
     "mount": (Point.HEADER_READ, Point.BLOCK_READ, Point.LOCK_REQUEST),
 }
 """The points of each activity."""
+ANY_ACTIVITY: Final = "step"
 _FIRST_ACTIONS: Final[dict[str, str]] = {
     Action.BEGIN: "commit",
     Action.BEGIN_AGAIN: "commit",
@@ -54,6 +55,8 @@ class Aims:
     def __init__(self, world: World) -> None:
         self._world: Final = world
         self.waiting: Final[list[Aim]] = []
+        self.on_point: Callable[[int, Point], None] = lambda _node, _point: None
+        """Is told of each point first, and may add an aim for this very one."""
         world.events.acted.listeners.append(self._acted)
         world.site.drives.on_point = self._reached
 
@@ -64,8 +67,10 @@ class Aims:
     def _reached(self, drive: Drive, point: Point) -> None:
         """Runs in the thread that is about to make a call. A fault may kill that thread, so it strikes from outside."""
         world = self._world
+        if (node := world.site.node_of(drive)) is not None:
+            self.on_point(node, point)
         for aim in self.waiting:
-            is_active = aim.has_begun or aim.activity == "mount"
+            is_active = aim.has_begun or aim.activity in ("mount", ANY_ACTIVITY)
             if is_active and aim.point is point and world.site.drive(aim.node) is drive:
                 aim.skips -= 1
                 if aim.skips < 0:

@@ -10,7 +10,7 @@ from hammer2_cluster.replication.errors import (
     NotFoundError,
     UnknownOutcomeError,
 )
-from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Striker
+from hammer2_proofs.original.interleavings.cluster.striking import Striker
 from hammer2_proofs.original.interleavings.invariants import violation
 
 NOT_ABSENT: Final = "no_failed_access_loses_or_revives_data"

@@ -13,8 +13,8 @@ from hammer2_cluster.reference.disk import Image
 from hammer2_cluster.reference.inspection import ClusterOnImages, StrictCluster, disks_of, engine_of, miscounts_of
 from hammer2_cluster.replication.errors import NoQuorumError, UnknownOutcomeError
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
+from hammer2_proofs.original.interleavings.cluster.striking import Striker
 from hammer2_proofs.original.interleavings.cluster.sweeps.ledger import Ledger, Version, require_no_conflict
-from hammer2_proofs.original.interleavings.cluster.sweeps.striking import Striker
 from hammer2_proofs.original.interleavings.invariants import HEALING, violation
 from hammer2_spec.vocabulary import SET_COUNT, PfsType
 

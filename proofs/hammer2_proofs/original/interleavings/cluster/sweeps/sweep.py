@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple, Protocol
 
-from hammer2_proofs.original.interleavings.cluster.sweeps.striking import FLIPS, Strike, Striker
+from hammer2_proofs.original.interleavings.cluster.striking import FLIPS, Strike, Striker
 from hammer2_proofs.original.interleavings.failures import Failure, failure_of
 
 STANDARD_STRIKES: Final = (Strike.ONCE, Strike.TWICE, Strike.FOR_GOOD, Strike.FLIP)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from hammer2_cluster.reference import NodeState, NoQuorumError
 from hammer2_cluster.reference.inspection import disks_of
-from hammer2_proofs.original.interleavings.cluster.sweeps.striking import FLIPS, Strike, Striker
+from hammer2_proofs.original.interleavings.cluster.striking import FLIPS, Strike, Striker
 from hammer2_proofs.original.interleavings.cluster.sweeps.sweep import Sweep
 from hammer2_proofs.original.interleavings.cluster.trees.search import (
     ABSENT,

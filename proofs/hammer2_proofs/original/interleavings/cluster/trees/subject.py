@@ -55,6 +55,8 @@ class TreeSubject(ReferenceSubject):
         return self._seen
 
     def _with_trees(self, number: int, node: Node) -> Node:
+        if not node.contents:
+            return node
         trees = trees_in(disks_of(self._cluster)[number].durable)
         return node._replace(contents=(node.contents[Target.FILE], trees), snapshots=())
 

@@ -1,7 +1,8 @@
 """Let one access of some disks fail. Faults are put below the engine, so they also strike its mounts."""
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from enum import StrEnum
+from functools import partial
 from typing import Final, NamedTuple
 
 from hammer2_cluster.storage.device.device import Device, ReadError, WriteError
@@ -39,13 +40,15 @@ class Striker:
 
     def __init__(self, strike: Strike, after: int | None) -> None:
         """Strike after so many accesses, or with None at none."""
-        self._strike: Final = strike
+        self.strike: Final = strike
         self._after: Final = after
         self._is_counting = False
         self._times_left = 0
         self.accesses: Final[list[Access]] = []
         self.struck: Access | None = None
         self.has_bad_sector = False
+        self.errors = 0
+        """Counts the accesses that it lets fail."""
 
     @property
     def excuses_errors(self) -> bool:
@@ -56,7 +59,11 @@ class Striker:
         """Begin to count the accesses of these disks."""
         self._is_counting = True
         for node, disk in disks.items():
-            self._watch(node, disk)
+            vars(disk).update(
+                read=partial(failing_read, [self], node, disk.read),
+                write=partial(failing_write, [self], node, disk.write),
+                sync=partial(failing_sync, [self], node, disk.sync),
+            )
 
     def stop(self) -> None:
         """End all faults, except for a bad sector."""
@@ -66,41 +73,63 @@ class Striker:
         """Let a bad sector be readable again. Nothing may have been concluded from its errors."""
         self.has_bad_sector = False
 
+    def fails(self, access: Access) -> bool:
+        """Count an access, and return whether it fails."""
+        has_failed = self._fails(access)
+        self.errors += has_failed
+        return has_failed
+
     def _fails(self, access: Access) -> bool:
         if self._is_counting:
             if len(self.accesses) == self._after:
                 self.struck = access
-                self._times_left = _TIMES.get(self._strike, 1)
-                self.has_bad_sector = self._strike is Strike.FOR_GOOD and access.is_read
+                self._times_left = _TIMES.get(self.strike, 1)
+                self.has_bad_sector = self.strike is Strike.FOR_GOOD and access.is_read
             self.accesses.append(access)
         if self.struck is None or self.struck[:2] != access[:2]:
             return False
-        if self._strike is Strike.FOR_GOOD:
+        if self.strike is Strike.FOR_GOOD:
             return (self.has_bad_sector and access == self.struck) if access.is_read else self._is_counting
         self._times_left -= 1
         return self._is_counting and self._times_left >= 0
 
-    def _watch(self, node: int, disk: Device) -> None:
-        read, write, sync = disk.read, disk.write, disk.sync
 
-        async def failing_read(offset: int, length: int) -> bytes:
-            data = bytearray(await read(offset, length))
-            if self._fails(Access(node, True, offset)):
-                if self._strike not in FLIPS:
-                    raise ReadError(f"block {offset:#x}: read error")
-                data[TABLE_AT] ^= 1  # the first bit of a small file, or of a table
-            return bytes(data)
+def _striking(strikers: Sequence[Striker], access: Access) -> list[Strike]:
+    return [striker.strike for striker in strikers if striker.fails(access)]
 
-        async def failing_write(offset: int, data: bytes | bytearray) -> None:
-            if self._fails(Access(node, False, offset)):
-                raise WriteError(f"block {offset:#x}: write error")
-            await write(offset, data)
-            if self.struck and self.struck.node == node and offset <= self.struck.offset < offset + len(data):
-                self.mend()
 
-        async def failing_sync() -> None:
-            if self._fails(Access(node, False, 0)):
-                raise WriteError("sync: write error")
-            await sync()
+async def failing_read(
+    strikers: Sequence[Striker], node: int, read: Callable[[int, int], Awaitable[bytes]], offset: int, length: int
+) -> bytes:
+    """Read a block of a node, subject to some strikers."""
+    data = await read(offset, length)
+    if not (strikes := _striking(strikers, Access(node, True, offset))):
+        return data
+    if any(strike not in FLIPS for strike in strikes):
+        raise ReadError(f"block {offset:#x}: read error")
+    flipped = bytearray(data)
+    flipped[TABLE_AT] ^= 1  # the first bit of a small file, or of a table
+    return bytes(flipped)
 
-        vars(disk).update(read=failing_read, write=failing_write, sync=failing_sync)
+
+async def failing_write(
+    strikers: Sequence[Striker],
+    node: int,
+    write: Callable[[int, bytes | bytearray], Awaitable[None]],
+    offset: int,
+    data: bytes | bytearray,
+) -> None:
+    """Write a block, which repairs the bad sectors in it."""
+    if _striking(strikers, Access(node, False, offset)):
+        raise WriteError(f"block {offset:#x}: write error")
+    await write(offset, data)
+    for striker in strikers:
+        if striker.struck and striker.struck.node == node and offset <= striker.struck.offset < offset + len(data):
+            striker.mend()
+
+
+async def failing_sync(strikers: Sequence[Striker], node: int, sync: Callable[[], Awaitable[None]]) -> None:
+    """Sync a disk."""
+    if _striking(strikers, Access(node, False, 0)):
+        raise WriteError("sync: write error")
+    await sync()

@@ -1,0 +1,47 @@
+"""The faults that ``fuzz`` aims at the places of the store, in one step of the simulation."""
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from hammer2_proofs.store.stateful.scenarios import Step
+from hammer2_proofs.store.stateful.simulator.points import READS, Point
+from hammer2_proofs.store.stateful.system import System
+from hammer2_proofs.support.aiming import Aim, Sort, Subject
+
+CALLS: Final = frozenset(
+    {"change", "start", "write", "rename", "burst", "put_many", "read", "look", "download", "idle", "restart"}
+    | {"resync", "replace", "soft_write", "soft_read", "rival_put", "merge"}
+)
+"""The rules that get such faults. The others end faults, or need to know all that are still to come."""
+_THE_STORE: Final = Subject(("hammer2_cluster.",))
+_ANYWHERE: Final = {"error": Sort.SINGLE, "two errors": Sort.REPEATED, "errors": Sort.LASTING, "power": Sort.OUTAGE}
+_ON_A_NETWORK: Final = {"crash": Sort.OUTAGE, "cut": Sort.OUTAGE}
+
+
+@contextmanager
+def aimed_strikes(aim: Aim, system: System, steps: list[Step]) -> Iterator[None]:
+    """Let the block be one step. Add the steps to the list that would cause its faults, if they came before it."""
+    passes = Counter[tuple[int, Point]]()
+
+    def on_point(node: int, point: Point) -> None:
+        possible = dict(_ANYWHERE)
+        if point in READS:
+            possible["flip"] = Sort.SINGLE
+        if node in system.site.served:
+            possible |= _ON_A_NETWORK
+        if system.history.damaged or system.history.restored:  # the store would not tolerate a further fault
+            possible = {}
+        state = "alone" if len(system.world.masters) == 1 else "beside a master"
+        if strike := aim.choose(_THE_STORE, f"{point}, {state}", possible):
+            steps.append(("fault_at", (node, point.value, passes[node, point], strike)))
+            system.fault_at(node, point, 0, strike)
+        passes[node, point] += 1
+
+    aim.begin_step()
+    system.aims.on_point = on_point
+    try:
+        yield
+    finally:
+        system.aims.on_point = lambda _node, _point: None
