@@ -7,6 +7,7 @@ from random import Random
 from typing import Final
 
 from hammer2_cluster.core.waiting import at_once
+from hammer2_cluster.replication.outbox.member import flushed_volume
 from hammer2_cluster.replication.resynchronization.rebuilding import roots_on
 from hammer2_cluster.storage.device.crash import Write, apply, random_losses
 from hammer2_cluster.storage.device.device import DisconnectedError, check_block
@@ -20,7 +21,6 @@ from hammer2_cluster.storage.tree.layout import (
     UNIT_BYTES,
     header_offset,
 )
-from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume import entries_in
 from hammer2_cluster.storage.tree.volume_header import SECOND_COPIES
 
@@ -58,7 +58,7 @@ class Image:
 
 def has_given_up_version(image: Image) -> bool:
     """Return whether a disk has freed its version for a copy that is not complete yet."""
-    volume = at_once(open_volume(Disk(image)))
+    volume = at_once(flushed_volume(Disk(image), 0))
     [root] = (root for root in at_once(roots_on(volume)) if root.key == dirhash(LABEL))
     content, _ = at_once(volume.read(root))
     return any(entry.check == GIVEN_UP_CHECK for entry in entries_in(root.type, content))

@@ -22,9 +22,13 @@ class StrictCluster(ReferenceCluster):
     A resync would hide the second kind of bug.
     """
 
+    allows_differences = False
+    """For a caller that edits only some of the nodes."""
+
     def _start_engine(self, clients: int) -> None:
         super()._start_engine(clients)
-        self._engine.checks.append(partial(_require_no_difference, self._engine.differences))
+        if not self.allows_differences:
+            self._engine.checks.append(partial(_require_no_difference, self._engine.differences))
         self._engine.checks.append(partial(_require_no_deadlock, self._engine))
 
 

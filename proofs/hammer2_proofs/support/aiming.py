@@ -55,6 +55,10 @@ class Subject(NamedTuple):
     tops: Collection[CodeType] = ()
     """The callers of these functions do not count."""
 
+    def stack(self) -> str:
+        """Return a name for the present stack."""
+        return _stack_name(_calls_above(sys._getframe(1), self))  # noqa: SLF001 - it is documented
+
 
 class Aim:
     """Chooses the faults of one turn, and adds them to its places."""
@@ -83,13 +87,13 @@ class Aim:
         self._steps += 1
         self._faults_of_the_step = 0
 
-    def choose(self, subject: Subject, state: str, possible: Mapping[str, Sort]) -> str | None:
-        """Return one of the faults that the caller's access can have, or None.
+    def choose(self, stack: str, state: str, possible: Mapping[str, Sort]) -> str | None:
+        """Return one of the faults that an access can have, or None.
 
         A place that has never failed fails at once. Any other rests between its faults. That rest is counted in steps,
         so a rare place fails nearly whenever it is reached.
         """
-        place = f"{_stack_name(_calls_above(sys._getframe(1), subject))} ({state})"  # noqa: SLF001 - it is documented
+        place = f"{stack} ({state})"
         had = self._places.setdefault(place, set())
         faults = [fault for fault, sort in possible.items() if sort in self._policy.sorts]
         if not had:

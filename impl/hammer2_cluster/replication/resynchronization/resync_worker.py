@@ -4,6 +4,7 @@ It waits for the node to be reachable, compacts it if a client has asked for tha
 Each worker is a client of its own, so several nodes can be resynchronized at once.
 """
 
+from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
 from contextlib import suppress
 from functools import partial
@@ -19,7 +20,7 @@ from hammer2_cluster.replication.resynchronization.resync import Resync, is_out_
 from hammer2_cluster.replication.resynchronization.tree_copy import Progress
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.runners.node import TooLate, within
-from hammer2_cluster.storage.device.device import DeviceError
+from hammer2_cluster.storage.device.device import DeviceError, FullError
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
 from hammer2_spec.replication.participation import Member, may_go_on_without
 from hammer2_spec.replication.protocol.state import Phase, syncing
@@ -51,7 +52,8 @@ class SynchronizationThread:
         self._rest: Final = rest
         self.trouble = ""
         """Why the last attempt failed."""
-        self.failures_in_a_row = 0
+        self.failures_in_a_row: Final = Counter[type[Exception]]()
+        """A lack of space counts by itself, because it takes a full node two attempts to learn what it must drop."""
         self.has_given_up = False
         """Whether it waits for new activity before it retries."""
         self._activity_at_failure: tuple[object, ...] = ()
@@ -113,19 +115,19 @@ class SynchronizationThread:
             try:
                 await self._synchronize()
                 self.trouble = ""
-                self.failures_in_a_row = 0
+                self.failures_in_a_row.clear()
             except (DeviceError, BadVolumeError, UnavailableError, TooLate) as error:
                 if self._target in self._failures.lent:
                     continue  # a soft write has taken the node, which has not failed
-                has_freed_space = self._resync.reclaimer.drops > drops
                 self.trouble = str(error)
-                self.failures_in_a_row = 0 if has_freed_space else self.failures_in_a_row + 1
-                if self.failures_in_a_row >= ATTEMPTS and self._failures.departures == departures:
-                    if await self._give_up_unreadable_version():
-                        self.failures_in_a_row = 0
-                if self._failures.departures > departures:
-                    self.failures_in_a_row = 0
-                if self.failures_in_a_row >= ATTEMPTS:
+                self.failures_in_a_row[FullError if isinstance(error.__cause__, FullError) else DeviceError] += 1
+                if self._resync.reclaimer.drops > drops or self._failures.departures > departures:
+                    self.failures_in_a_row.clear()
+                if self._has_no_attempt_left():
+                    has_new_roots = await self._give_up_unreadable_version()
+                    if has_new_roots or self._failures.departures > departures:
+                        self.failures_in_a_row.clear()
+                if self._has_no_attempt_left():
                     if self._resync.unfit_write is not None:
                         self._failures.copy_does_not_fit(self._target, self._resync.unfit_write)
                     self._activity_at_failure = self._activity()
@@ -134,6 +136,9 @@ class SynchronizationThread:
                     with self._on.at_most(self._rest):
                         await self._on.wait(self._has_news, f"another chance for node {self._target}")
                     self.has_given_up = False
+
+    def _has_no_attempt_left(self) -> bool:
+        return max(self.failures_in_a_row.values(), default=0) >= ATTEMPTS
 
     async def _give_up_unreadable_version(self) -> bool:
         """Give the node new roots if it cannot read its own, and the others can do without. Return whether it has."""

@@ -83,6 +83,8 @@ class TreeCopy:
         self._schedule: Final = schedule
         self._has_space: Final = has_space
         self._old = OldVersion(steps, {})
+        self._unchanged: Final[set[Path]] = {()}
+        """The root, and the inodes that the target had before the pass. No other file's data can be below those."""
 
     async def copy(self, directory: Copies) -> bytes:
         """Make all below the target's root equal to the sources', and return their root. Raises Interrupted."""
@@ -185,11 +187,13 @@ class TreeCopy:
         root = self._steps.root
         entry = leading(copies)
         own_path = (*path, entry.key)
-        has_a_place = entry.type != BrefType.DATA or file is not None or not path
+        has_a_place = entry.type != BrefType.DATA or file is not None or path in self._unchanged
         is_current = has_a_place and found is not None and found.is_as(entry)
         if is_current and not self._is_doubtful(own_path):
             self._progress.skipped += 1
             return
+        if is_current:
+            self._unchanged.add(own_path)  # otherwise a repair would need the space for a second copy of its data
         content = partial(self._sources.replicas(own_path).content, copies, file)
         if not is_current and (own := await self._old.claim(file, entry, content)):
             await self._steps.at_target(partial(tree_diff.link, root, path, own))

@@ -5,8 +5,6 @@ parent, up to the PFS root and the super-root's table. None of this is reachable
 volume header, so after any failure the device still holds the tree of the last header.
 """
 
-from contextlib import suppress
-
 from hammer2_cluster.core.unknown import UNKNOWN, Unknown, read_twice
 from hammer2_cluster.storage.device.device import DeviceError, ReadError
 from hammer2_cluster.storage.tree.block_table import BlockTable
@@ -287,12 +285,14 @@ async def _count(volume: Volume, old_entries: list[Entry]) -> None:
 
 
 async def _free_leaked_blocks(volume: Volume) -> None:
-    """Count the new tree anew if it is readable, and no other has counted blocks. Else a later flush tries again."""
-    with suppress(ReadError):
-        references = await references_in(volume, BlockTable(volume.header.sroot, 0, SET_COUNT))
-        if not (volume.holding or any(chain.flags & CHAIN_FLUSH_MASK for chain in volume.vchain.subtree())):
-            volume.freemap.recount(references)
-            volume.has_leak = False
+    """Count the new tree anew, unless another has counted blocks. Then a later flush does.
+
+    Raises ReadError. The flush must then fail, because the next mount would not know of the leak.
+    """
+    references = await references_in(volume, BlockTable(volume.header.sroot, 0, SET_COUNT))
+    if not (volume.holding or any(chain.flags & CHAIN_FLUSH_MASK for chain in volume.vchain.subtree())):
+        volume.freemap.recount(references)
+        volume.has_leak = False
 
 
 async def _read(volume: Volume, entry: Entry) -> bytes | Unknown:

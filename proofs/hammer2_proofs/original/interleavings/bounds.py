@@ -15,7 +15,7 @@ CACHE: Final = "cache"
 LINKS: Final = "links"
 NARROWING: Final = (str(Feature.READ_ONLY), CACHE)
 WITH_CUTS: Final = (LINKS, str(Feature.CUTS))
-RARE_STATES: Final = (str(Feature.SNAPSHOT_DELETIONS), str(Feature.SOFT_SAVES))
+RARE_STATES: Final = (str(Feature.SNAPSHOT_DELETIONS), str(Feature.SOFT_SAVES), str(Feature.BALLAST))
 KNOWN_EXTRAS: Final = (*ALL_EXTRAS, *NARROWING, *WITH_CUTS, *RARE_STATES, str(Feature.TREES), str(Feature.DISK_ERRORS))
 
 
@@ -35,8 +35,8 @@ class Bounds(NamedTuple):
     """The phases at which a node may fail: by default all but "write". It may always fail between steps."""
     extras: tuple[str, ...] = ()
     """The steps beyond the six basic rules: "sizes", "entries", "rollback", "restart", "operations", "read_only",
-    "cuts", "disk_errors", "snapshot_deletions", "soft_saves" and "trees", which replaces "entries". Also "cache" for
-    one more node of that type, and "links", which the cuts need."""
+    "cuts", "disk_errors", "snapshot_deletions", "soft_saves", "ballast" and "trees", which replaces "entries". Also
+    "cache" for one more node of that type, and "links", which the cuts need."""
     crash_seed: int | None = None
     """As for ``ReferenceCluster``: it selects the unsynced writes that survive each crash."""
 

@@ -31,5 +31,5 @@ class AimedMishaps:
 
     def _choose(self, state: str, operation: Operation) -> Mishap | None:
         possible = {mishap.value: sort for mishap, sort in MISHAPS_OF[operation].items()}
-        mishap = self._aim.choose(_THE_PORT, f"{operation.value}, {state}", possible)
+        mishap = self._aim.choose(_THE_PORT.stack(), f"{operation.value}, {state}", possible)
         return None if mishap is None else Mishap(mishap)

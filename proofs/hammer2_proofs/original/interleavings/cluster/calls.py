@@ -5,7 +5,7 @@ Each raises NoQuorumError if an operation reports an error. The caller must then
 
 from collections.abc import Callable, Collection
 from itertools import count
-from typing import Any, cast
+from typing import Any, Final, cast
 
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
@@ -13,10 +13,14 @@ from hammer2_cluster.original.objects import Cluster, Inode, Iocb
 from hammer2_cluster.reference import FILE_NAME, NoQuorumError, operations
 from hammer2_cluster.reference.contents import data_in, listed_name
 from hammer2_cluster.runners.node import QUEUE_LIMIT
+from hammer2_cluster.storage.tree.layout import MAX_RADIX
 from hammer2_proofs.original.interleavings.attributes import read_attributes, set_attributes
 from hammer2_proofs.original.interleavings.invariants import check_parent, violation
-from hammer2_proofs.original.interleavings.subject import MOVED
+from hammer2_proofs.original.interleavings.subject import BALLAST, MOVED
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, INODE_BYTES, BrefType, Delete, Lookup, Resolve
+
+_BALLAST_BLOCKS: Final = 7
+_BALLAST_BLOCK_BYTES: Final = 32 << 10
 
 
 def inspect(lock: reference.Lock) -> None:
@@ -114,6 +118,24 @@ def move(lock: reference.Lock, old_key: int, new_key: int, by: str) -> bytes:
     return name
 
 
+def fill(lock: reference.Lock) -> None:
+    """Create the ballast in the locked directory."""
+    file = _create(lock, lock.cluster, int(BALLAST, 16), 0, BrefType.INODE, INODE_BYTES)
+    for number in range(_BALLAST_BLOCKS):
+        block = _create(lock, file, number << MAX_RADIX, MAX_RADIX, BrefType.DATA, _BALLAST_BLOCK_BYTES)
+        lock.call(operations.unlock, block)
+    lock.call(operations.unlock, file)
+
+
+def _create(lock: reference.Lock, above: Cluster, key: int, keybits: int, block_type: int, size: int) -> Cluster:
+    parent = _start_in(lock, above)
+    _look_up(lock, parent, key)
+    error, created = lock.call(operations.create, None, parent, None, key, keybits, block_type, size, 0)
+    _expect_success(lock, error, created or parent)
+    lock.call(operations.lookup_done, parent)
+    return cast("Cluster", created)
+
+
 def remove(lock: reference.Lock, key: int) -> None:
     """Delete an entry of the locked directory by its key, because no lookup of its name finds one that has moved."""
     parent = _directory_of(lock)
@@ -148,8 +170,12 @@ def require_quorum(lock: reference.Lock) -> None:
 
 
 def _directory_of(lock: reference.Lock) -> Cluster:
-    _expect_success(lock, 0, lock.cluster)
-    parent: Cluster = lock.call(operations.lookup_init, lock.cluster, 0)
+    return _start_in(lock, lock.cluster)
+
+
+def _start_in(lock: reference.Lock, table: Cluster) -> Cluster:
+    _expect_success(lock, 0, table)
+    parent: Cluster = lock.call(operations.lookup_init, table, 0)
     _expect_success(lock, parent is None, parent)
     return parent
 

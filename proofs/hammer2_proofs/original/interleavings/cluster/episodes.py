@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from hammer2_cluster.reference import NodeState
 from hammer2_proofs.original.interleavings.drawing import drawn_step
 from hammer2_proofs.original.interleavings.rules import DISK_ERRORS, Choices
-from hammer2_proofs.original.interleavings.subject import Observation, Step, Target, majority_of
+from hammer2_proofs.original.interleavings.subject import Feature, Observation, Step, Target, majority_of
 from hammer2_spec.vocabulary import SET_COUNT
 
 _OF_THE_DIRECTORY: Final = (
@@ -109,6 +109,19 @@ def _lost_commit(look: Callable[[], Observation], dice: Random) -> Iterator[Wish
     yield from (_LOCK_FILE, _UNLOCK)
 
 
+def _copy_without_space(look: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
+    """A node misses the replacement of the ballast, so the new one does not fit beside its own."""
+    node = dice.choice(_spare_nodes(look()))
+    yield from (_LOCK_DIRECTORY, _wish("fill", client=0), _UNLOCK)
+    if dice.randrange(2):
+        yield from (_LOCK_DIRECTORY, _wish("snapshot", client=0), _UNLOCK)
+    yield from (_wish("resync", node=node, halfway=False), _wish("fail", node=node, during=None))
+    yield from (_LOCK_DIRECTORY, _wish("delete", client=0, entries=1))
+    yield from [_wish("delete_snapshot", client=0)] * max(len(each.snapshots) for each in look().nodes)
+    yield from (_UNLOCK, _LOCK_DIRECTORY, _wish("fill", client=0), _UNLOCK)
+    yield from (_wish("reconnect", node=node), _wish("resync", node=node, halfway=False))
+
+
 def _restart(_: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
     """The cluster restarts, perhaps in the middle of a commit's work."""
     if dice.randrange(2):
@@ -159,11 +172,13 @@ def _errors_in_a_transaction(look: Callable[[], Observation], dice: Random) -> I
         yield from (_UNLOCK, _wish("resync", node=node, halfway=False))
 
 
-def episodes_for(seen: Observation) -> list[Episode]:
+def episodes_for(seen: Observation, features: frozenset[Feature]) -> list[Episode]:
     """Return the episodes that fit the shape of a cluster. One that is listed more often is drawn more often."""
     episodes: list[Episode] = [_restart, _restart, _many_snapshots, _absence]
     if _spare_nodes(seen):
         episodes += [_absence] * 6
+        if {Feature.BALLAST, Feature.ENTRIES} <= features:
+            episodes += [_copy_without_space] * 6
     if len(seen.masters) > majority_of(len(seen.masters)):
         episodes += [_lost_commit, _lost_commit, _errors_in_a_transaction]
     if seen.soft_masters:

@@ -1,8 +1,9 @@
 """A reference cluster whose steps must be steps of the proved protocol, ``hammer2_spec.replication.survival``.
 
 ``stored_in`` is the abstraction function: it turns the bytes of a disk into a promise and a version. ``PageRun`` then
-finds the protocol's steps for each change. A disk counts only while its master is connected. A version that a master
-stores just before a crash, and does not report, is therefore seen when it returns, or never if its mount undoes it.
+finds the protocol's steps for each change. A disk counts only while its master is mounted. A version that a master
+stores just before a crash or an error, and does not report, is therefore seen when it returns, or never if its mount
+undoes it.
 """
 
 from collections import deque
@@ -84,6 +85,7 @@ class Follower:
     def watch(self, engine: SteppedEngine) -> None:
         """Follow a new engine. The run goes on across restarts, after which the engine's own state can be wrong."""
         control = engine.control
+        self._is_mounted = engine.failures.is_mounted
         vars(control)["attempt"] = partial(self._attempt, control, control.attempt)
         engine.checks.append(partial(self._check_step, control))
         self._note_disks(control)
@@ -119,7 +121,8 @@ class Follower:
 
     def _connected(self, control: Control) -> list[int]:
         nodes = control.state.nodes
-        return [master for master, disk in enumerate(self._masters) if disk.has_power and nodes[master].connected]
+        running = (master for master, disk in enumerate(self._masters) if disk.has_power)
+        return [master for master in running if nodes[master].connected and self._is_mounted(master)]
 
     def _check_step(self, control: Control) -> None:
         self._note_disks(control)

@@ -78,7 +78,7 @@ def aimed(aim: Aim, cluster: ReferenceCluster, seen: Observation, step: Step, *,
         is_needed = step.rule == "restart" and sum(disk.has_power for disk in disks_of(cluster)) == 1
         excluded = (() if may_flip else FLIPS) + ((CRASH, CRASH_AFTERWARDS) if is_needed else ())
         possible = {how: sort for how, sort in FAULTS_AT[moment].items() if how not in excluded}
-        return aim.choose(_ENGINE, f"{moment}, {states[node]}", possible)
+        return aim.choose(_ENGINE.stack(), f"{moment}, {states[node]}", possible)
 
     return choose
 

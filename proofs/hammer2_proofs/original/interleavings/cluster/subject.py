@@ -9,16 +9,32 @@ from typing import Final, cast
 
 from hammer2_cluster import reference
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.reference import LockState, NodeState, NoQuorumError, UnknownOutcomeError, WouldBlockError
+from hammer2_cluster.reference import (
+    LockState,
+    NodeState,
+    NoQuorumError,
+    NoSpaceError,
+    UnknownOutcomeError,
+    WouldBlockError,
+)
 from hammer2_cluster.reference.inspection import engine_of
 from hammer2_cluster.replication.resynchronization.resync_worker import ATTEMPTS
 from hammer2_proofs.original.interleavings.cluster import calls, disk_errors, read_only, soft
 from hammer2_proofs.original.interleavings.cluster.observer import Entries, content_of, observation_of
 from hammer2_proofs.original.interleavings.cluster.step_faults import end_bad_sectors, failing_disks
 from hammer2_proofs.original.interleavings.invariants import quorum_of
-from hammer2_proofs.original.interleavings.subject import MOVED, Answer, Feature, Observation, Reply, Step, Target
+from hammer2_proofs.original.interleavings.subject import (
+    BALLAST,
+    MOVED,
+    Answer,
+    Feature,
+    Observation,
+    Reply,
+    Step,
+    Target,
+)
 
-REFUSALS: Final = (NoQuorumError, UnknownOutcomeError, WouldBlockError)
+REFUSALS: Final = (NoQuorumError, NoSpaceError, UnknownOutcomeError, WouldBlockError)
 """The errors that a correct cluster may raise. ``a_sound_quorum_serves_every_request`` says when."""
 FIRST_NAMES: Final = (b"e0", b"e1", b"e2")
 
@@ -129,7 +145,7 @@ class ReferenceSubject:
     def _request(self, client: int, target: Target, call: Callable[..., reference.Lock]) -> Answer | None:
         try:
             lock = call(client, queue=True)
-        except NoQuorumError:
+        except NoQuorumError, NoSpaceError:
             return Answer(Reply.REFUSED, client, able_masters=self._masters_in_sync())
         self._requests[client] = _Request(lock, target, self._masters_in_sync())
         return None
@@ -181,6 +197,8 @@ class ReferenceSubject:
         except NoQuorumError:
             mounted_masters = frozenset(self._seen.masters).intersection(self._cluster.mounted_nodes)
             return Answer(Reply.REFUSED, None, able_masters=mounted_masters)
+        except NoSpaceError:
+            return Answer(Reply.REFUSED, None, able_masters=self._masters_in_sync())
         keeps_failing = disk.errors - errors_before >= ATTEMPTS  # its worker then waits for another request
         if (
             is_unhindered
@@ -265,6 +283,13 @@ class ReferenceSubject:
                 directory.create(name, expected[name])
 
         return self._change_directory(client, create)
+
+    def _fill(self, client: int) -> Answer | None:
+        def fill(directory: reference.LockedDirectory, expected: Entries) -> None:
+            expected[BALLAST] = b""
+            calls.fill(directory)
+
+        return self._change_directory(client, fill)
 
     def _delete(self, client: int, entries: int) -> Answer | None:
         def delete(directory: reference.LockedDirectory, expected: Entries) -> None:

@@ -55,12 +55,15 @@ class Aims:
     def __init__(self, world: World) -> None:
         self._world: Final = world
         self.waiting: Final[list[Aim]] = []
+        self.activity = "mount"
+        """The one that has begun last."""
         self.on_point: Callable[[int, Point], None] = lambda _node, _point: None
         """Is told of each point first, and may add an aim for this very one."""
         world.events.acted.listeners.append(self._acted)
         world.site.drives.on_point = self._reached
 
     def _acted(self, _control: Control, action: str, _indices: tuple[int, ...]) -> None:
+        self.activity = _FIRST_ACTIONS.get(action, self.activity)
         for aim in self.waiting:
             aim.has_begun |= aim.activity == _FIRST_ACTIONS.get(action)
 

@@ -13,7 +13,6 @@ from hammer2_cluster.reference import (
     Lock,
     LockedDirectory,
     NodeState,
-    ReferenceCluster,
     UnknownOutcomeError,
     WouldBlockError,
 )
@@ -21,6 +20,7 @@ from hammer2_cluster.reference import operations as op
 from hammer2_cluster.storage.tree.inode_data import OP_FLAGS_AT, TABLE_AT
 from hammer2_proofs.original.interleavings.cluster.interface.clusters import ClusterInForm
 from hammer2_proofs.original.interleavings.cluster.interface.elements import (
+    ELEMENTS,
     FREE_KEY,
     TEXT,
     TIME_AT,
@@ -38,7 +38,6 @@ from hammer2_proofs.original.interleavings.cluster.interface.forms import (
     SPACE_FOR_ENTRIES,
     Form,
     Only,
-    plain_disks,
 )
 from hammer2_proofs.original.interleavings.cluster.interface.kinds import (
     KINDS,
@@ -47,7 +46,6 @@ from hammer2_proofs.original.interleavings.cluster.interface.kinds import (
     SIZES,
     modify,
     read,
-    write,
 )
 from hammer2_proofs.original.interleavings.cluster.interface.outcomes import (
     Statements,
@@ -430,19 +428,22 @@ def an_edit_does_not_stay_with_other_readers(is_a_writer: bool, reader: str, for
         expect(cluster.nodes[0].data, NEW if is_committed else OLD)
 
 
-@statement(A_SPARE_MASTER, *plain_disks("only a strict cluster can start from prepared disks"), is_synced=[False, True])
-def a_late_node_gets_an_edit_only_by_modsync(is_synced: bool, form: Form) -> None:
-    """After an edit of each member that has answered, the commit leaves it out. A strict cluster would object."""
-    with ReferenceCluster(form.masters, links=form.links) as cluster:
-        write(cluster, OLD)
-        with cluster.lock_read_only(1), cluster.lock() as file:
-            _of_every_member(file, file.cluster)
+class _LenientCluster(ClusterInForm):
+    allows_differences = True
+
+
+@statement(A_SPARE_MASTER, element=ELEMENTS, is_synced=[False, True])
+def a_late_node_gets_an_edit_only_by_modsync(element: str, is_synced: bool, form: Form) -> None:
+    """After an edit of each member that has answered, the commit leaves it out. That holds for each kind of block."""
+    with _LenientCluster(form._replace(element=element)) as cluster:
+        with cluster.lock_read_only(1), cluster.lock_directory() as directory:
+            edited = _behind_the_file(cluster, directory)
+            _of_every_member(directory, edited)
             if is_synced:
-                file.call(op.modsync, file.cluster)
-        late = cluster.nodes[0]
-        expect((late.state, late.data), (NodeState.IN_SYNC, NEW) if is_synced else (NodeState.OUT_OF_SYNC, OLD))
+                directory.call(op.modsync, edited)
+        expect(cluster.nodes[0].state, NodeState.IN_SYNC if is_synced else NodeState.OUT_OF_SYNC)
         heal(cluster)
-        expect(cluster.nodes[0].data, NEW)
+        _expect_the_edit(cluster)
 
 
 @statement(A_SPARE_MASTER)
