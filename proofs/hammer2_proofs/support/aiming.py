@@ -6,7 +6,9 @@ the state of the cluster. The machine records each fault as an ordinary step, so
 """
 
 import sys
+from collections import Counter
 from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cache
 from random import Random
@@ -14,8 +16,17 @@ from types import CodeType, FrameType
 from typing import Final, NamedTuple
 from zlib import crc32
 
-type Places = dict[str, set[str]]
-"""The faults that each place has had. A place that was only seen has none."""
+
+@dataclass
+class History:
+    """The faults of one place so far. A place that was only seen has none."""
+
+    faults: set[str] = field(default_factory=set)
+    counts: dict[str, int] = field(default_factory=dict)
+    """By the situation of their steps."""
+
+
+type Places = dict[str, History]
 
 
 class Sort(Enum):
@@ -28,23 +39,34 @@ class Sort(Enum):
     """A crash, or a lost link."""
 
 
+class Manner(Enum):
+    """What may follow a fault within the same attempt of a call."""
+
+    NOTHING = auto()
+    """A further fault could undo a wrong conclusion."""
+    ECHOES = auto()
+    """Its stack fails again, also on the other nodes."""
+    NEW_PLACES = auto()
+    """Each place that has never failed does. Many are reached only after another fault."""
+    ANOTHER = auto()
+    """One more fault, at any place that is due."""
+
+
 class Policy(NamedTuple):
     """How one run is aimed. Different policies find different bugs."""
 
     sorts: tuple[Sort, ...]
-    faults_per_step: int
-    eager_rest: int
-    """The mean number of steps between two faults of a place that has not had all those of the sorts yet."""
-    rest: int
-    """The same for any other place."""
+    manner: Manner
+    least_share: float
+    """The share of the steps that are aimed in a situation whose places have all failed often."""
 
 
-_SORTS: Final = (*[tuple(Sort)] * 4, *((sort,) for sort in Sort), (Sort.SINGLE,), (Sort.REPEATED, Sort.LASTING))
-_FAULTS_PER_STEP: Final = (1, 1, 1, 2, 4)
+_ERRORS: Final = (Sort.SINGLE, Sort.REPEATED, Sort.LASTING)
+_SORTS: Final = (tuple(Sort), tuple(Sort), _ERRORS, _ERRORS, _ERRORS[:2], _ERRORS[:2], *((sort,) for sort in Sort))
+_MANNERS: Final = (*[Manner.NOTHING] * 4, Manner.ECHOES, Manner.ECHOES, Manner.NEW_PLACES, Manner.ANOTHER)
+_LEAST_SHARES: Final = (0.05, 0.3)
+_FULLY_AIMED_ROUNDS: Final = 2
 _MOST_FAULTS_PER_STEP: Final = 8
-"""The limit for places that have never failed. Many are reached only after another fault in the same step."""
-_EAGER_RESTS: Final = (20, 200, 1000)
-_RESTS: Final = (1000, 4000)
 
 
 class Subject(NamedTuple):
@@ -61,60 +83,83 @@ class Subject(NamedTuple):
 
 
 class Aim:
-    """Chooses the faults of one turn, and adds them to its places."""
+    """Chooses the faults of one turn, and adds them to its places.
+
+    A place that has never failed fails first. The others take turns, separately for each *situation* of a step. In a
+    *round*, each place that those steps pass gets one more fault, so the faults also reach the end of a long step.
+    """
 
     def __init__(self, places: Places, seed: int) -> None:
-        self.first_faults = 0
-        """The number of faults that their places had not had before."""
         self._places: Final = places
         self._dice: Final = Random(seed)  # noqa: S311 - a test must repeat its draws
-        self._steps = 0
-        self._faults_of_the_step = 0
-        self._last_faults: Final[dict[str, tuple[int, float]]] = {}
-        """For each place: the step of its last fault, and the factor of its next rest."""
+        self._rounds: Final = Counter[str]()
+        """By situation. A place is due if it has had no more faults there than this number."""
         self._policy = self._drawn_policy()
+        self._step = _Step("", is_aimed=False)
 
     def _drawn_policy(self) -> Policy:
-        choice = self._dice.choice
-        return Policy(choice(_SORTS), choice(_FAULTS_PER_STEP), choice(_EAGER_RESTS), choice(_RESTS))
+        return Policy(self._dice.choice(_SORTS), self._dice.choice(_MANNERS), self._dice.choice(_LEAST_SHARES))
 
     def begin_run(self) -> None:
         """Draw the next policy."""
         self._policy = self._drawn_policy()
 
-    def begin_step(self) -> None:
-        """Allow further faults."""
-        self._steps += 1
-        self._faults_of_the_step = 0
+    def begin_step(self, situation: str, *, is_spared: bool = False) -> None:
+        """Allow further faults. In a step that is spared, only places that have never failed get any."""
+        last = self._step
+        if last.is_aimed and last.passed and not last.faults:
+            self._rounds[last.situation] = min(last.passed)
+        share = max(self._policy.least_share, _FULLY_AIMED_ROUNDS / (1 + self._rounds[situation]))
+        self._step = _Step(situation, is_aimed=not is_spared and self._dice.random() < share)
+
+    def begin_attempt(self) -> None:
+        """Allow a further fault in this step, because the code under test has begun its work again."""
+        self._step.faults_of_the_attempt = 0
 
     def choose(self, stack: str, state: str, possible: Mapping[str, Sort]) -> str | None:
-        """Return one of the faults that an access can have, or None.
-
-        A place that has never failed fails at once. Any other rests between its faults. That rest is counted in steps,
-        so a rare place fails nearly whenever it is reached.
-        """
-        place = f"{stack} ({state})"
-        had = self._places.setdefault(place, set())
-        faults = [fault for fault, sort in possible.items() if sort in self._policy.sorts]
-        if not had:
-            faults = faults or [*possible]
-        if not faults or self._faults_of_the_step >= (self._policy.faults_per_step if had else _MOST_FAULTS_PER_STEP):
+        """Return one of the faults that an access can have, or None."""
+        step = self._step
+        history = self._places.setdefault(f"{stack} ({state})", History())
+        if not possible or len(step.faults) >= _MOST_FAULTS_PER_STEP:
             return None
-        untried = [fault for fault in faults if fault not in had]
-        if had and self._is_resting(place, self._policy.eager_rest if untried else self._policy.rest):
-            return None
-        fault = self._dice.choice(untried or faults)
-        had.add(fault)
-        self.first_faults += bool(untried)
-        self._faults_of_the_step += 1
-        self._last_faults[place] = self._steps, self._dice.expovariate()
+        fault = self._echo(stack, possible) or self._fault_that_is_due(history, possible)
+        if fault is not None:
+            history.faults.add(fault)
+            history.counts[step.situation] = history.counts.get(step.situation, 0) + 1
+            step.faults.append((stack, fault))
+            step.faults_of_the_attempt += 1
         return fault
 
-    def _is_resting(self, place: str, rest: int) -> bool:
-        if place not in self._last_faults:  # its faults were in an earlier turn
-            self._last_faults[place] = 0, self._dice.expovariate()
-        step, factor = self._last_faults[place]
-        return self._steps <= step + factor * rest
+    def _echo(self, stack: str, possible: Mapping[str, Sort]) -> str | None:
+        if self._policy.manner is not Manner.ECHOES:
+            return None
+        echoes = (fault for earlier, fault in self._step.faults if earlier == stack and possible.get(fault) in _ERRORS)
+        return next(echoes, None)
+
+    def _fault_that_is_due(self, history: History, possible: Mapping[str, Sort]) -> str | None:
+        step, policy = self._step, self._policy
+        faults = [fault for fault, sort in possible.items() if sort in policy.sorts]
+        may_follow = step.faults_of_the_attempt < (2 if policy.manner is Manner.ANOTHER else 1)
+        if not history.faults:
+            is_due = may_follow or policy.manner is Manner.NEW_PLACES
+            return self._dice.choice(faults or [*possible]) if is_due else None
+        if not (faults and step.is_aimed and may_follow):
+            return None
+        step.passed.append(history.counts.get(step.situation, 0))
+        if step.passed[-1] > self._rounds[step.situation]:
+            return None
+        return self._dice.choice([fault for fault in faults if fault not in history.faults] or faults)
+
+
+@dataclass
+class _Step:
+    situation: str
+    is_aimed: bool
+    faults: list[tuple[str, str]] = field(default_factory=list)
+    """Each with its stack."""
+    faults_of_the_attempt: int = 0
+    passed: list[int] = field(default_factory=list)
+    """The count of each place that could have failed."""
 
 
 type _Call = tuple[str, CodeType, int]
@@ -155,5 +200,7 @@ def function_of(place: str) -> str:
 
 def merge(places: Places, others: Places) -> None:
     """Add the places and faults of another table."""
-    for place, faults in others.items():
-        places.setdefault(place, set()).update(faults)
+    for place, other in others.items():
+        history = places.setdefault(place, History())
+        history.faults |= other.faults
+        history.counts = dict(Counter(history.counts) | Counter(other.counts))

@@ -112,6 +112,7 @@ class SynchronizationThread:
             self.is_at_work = True
             drops = self._resync.reclaimer.drops
             departures = self._failures.departures
+            self._resync.unfit_write = None  # this attempt may fail before its copy
             try:
                 await self._synchronize()
                 self.trouble = ""
@@ -120,7 +121,7 @@ class SynchronizationThread:
                 if self._target in self._failures.lent:
                     continue  # a soft write has taken the node, which has not failed
                 self.trouble = str(error)
-                self.failures_in_a_row[FullError if isinstance(error.__cause__, FullError) else DeviceError] += 1
+                self.failures_in_a_row[DeviceError if self._resync.unfit_write is None else FullError] += 1
                 if self._resync.reclaimer.drops > drops or self._failures.departures > departures:
                     self.failures_in_a_row.clear()
                 if self._has_no_attempt_left():

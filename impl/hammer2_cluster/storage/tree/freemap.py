@@ -226,9 +226,13 @@ class Freemap:
 
     def commit(self, snapshots: Collection[bytes] = ()) -> None:
         """Make freed extents reusable now that the header is durable, unless one of ``snapshots`` contains them."""
-        freed = self._kept + self._come_free
+        self._kept += self._come_free
         self._come_free = []
-        self._kept = []
+        self.free_kept(snapshots)
+
+    def free_kept(self, snapshots: Collection[bytes]) -> None:
+        """Make the extents reusable that were kept for readers, unless one of ``snapshots`` still contains them."""
+        freed, self._kept = self._kept, []
         for data_off in freed:
             if any(snapshot[offset_of(data_off) // UNIT_BYTES] for snapshot in snapshots):
                 self._kept.append(data_off)

@@ -308,6 +308,8 @@ class Volume:
 
     def must_have_room(self, size: int) -> None:
         """Raise FullError unless ``size`` bytes are free beyond those reserved for the flush."""
+        if self.freemap.keeps_freed_space and not self.pins:  # their readers have left since the last commit
+            self.freemap.free_kept(())
         if self.freemap.free_bytes - self.promised < size:
             raise self.refuse(f"no room for {size} bytes")
 

@@ -213,7 +213,7 @@ def _reach(tally: Tally, *, lists_gaps: bool) -> Iterator[str]:
     campaign = tally.campaign
     for name, places in sorted(tally.places.items()):
         campaign.places[name] = len(places)
-        campaign.faulted_places[name] = sum(map(bool, places.values()))
+        campaign.faulted_places[name] = sum(bool(history.faults) for history in places.values())
     shares = [
         f"{name} {campaign.faulted_places[name] / seen:.0%} of {seen:,}" for name, seen in campaign.places.items()
     ]

@@ -65,7 +65,7 @@ def _does_nothing(statement: ast.stmt) -> bool:
 def largest_gaps(places: Mapping[str, Places], not_entered: Mapping[str, int]) -> Iterator[str]:
     """Yield the functions with the most places without a fault, and the modules with the most lines not entered."""
     for name, table in places.items():
-        gaps = Counter(function_of(place) for place, faults in table.items() if not faults)
+        gaps = Counter(function_of(place) for place, history in table.items() if not history.faults)
         for function, number in gaps.most_common(LARGEST_GAPS):
             yield f"  {name}: no fault at {number} of the places in {function}"
     lines = Counter[str]()

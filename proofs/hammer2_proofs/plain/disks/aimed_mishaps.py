@@ -14,12 +14,12 @@ _THE_PORT: Final = Subject(("hammer2_plain.", "real_disks."))
 class AimedMishaps:
     """Lets each drive have at most one."""
 
-    def __init__(self, aim: Aim, cluster: Cluster) -> None:
+    def __init__(self, aim: Aim, cluster: Cluster, step: str) -> None:
         self.faults: Final[list[tuple[int, str, int]]] = []
         """As the step of a program names them."""
         self._aim: Final = aim
         self._cluster: Final = cluster
-        aim.begin_step()
+        aim.begin_step(step)
 
     def ask(self, slot: int, drive: Drive) -> None:
         """See ``Run.take``."""

@@ -79,7 +79,7 @@ class DisksMachine(RuleBasedStateMachine):
         if self.aim is None or faults:
             self.take_as_given(name, arguments, faults)
             return
-        aimed = AimedMishaps(self.aim, self.run.cluster)
+        aimed = AimedMishaps(self.aim, self.run.cluster, name)
         try:
             self.run.take(name, *arguments, ask=aimed.ask)
         finally:

@@ -24,7 +24,7 @@ _ON_A_NETWORK: Final = {"crash": Sort.OUTAGE, "cut": Sort.OUTAGE}
 
 
 @contextmanager
-def aimed_strikes(aim: Aim, system: System, steps: list[Step]) -> Iterator[None]:
+def aimed_strikes(aim: Aim, system: System, rule: str, steps: list[Step]) -> Iterator[None]:
     """Let the block be one step. Add the steps to the list that would cause its faults, if they came before it."""
     passes = Counter[tuple[int, Point]]()
 
@@ -50,7 +50,7 @@ def aimed_strikes(aim: Aim, system: System, steps: list[Step]) -> Iterator[None]
             system.fault_at(node, point, 0, strike)
         passes[node, point] += 1
 
-    aim.begin_step()
+    aim.begin_step(rule)
     system.aims.on_point = on_point
     try:
         with patch.object(QueuedDevice, "read", read):

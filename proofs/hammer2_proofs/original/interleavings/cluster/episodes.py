@@ -64,13 +64,15 @@ def _write_of_the_file() -> Iterator[Wish]:
 
 
 def healing(look: Callable[[], Observation]) -> Iterator[Wish]:
-    """All clients unlock, and all nodes return and catch up."""
+    """All clients unlock, all nodes return, and the masters catch up."""
     for lock in look().locks:
         yield _wish("unlock", client=lock.client)
+    yield _wish("repair_sectors")
     for node in look().nodes_in(NodeState.FAILED):
         yield _wish("reconnect", node=node)
     for node in look().lagging_nodes:
-        yield _wish("resync", node=node, halfway=False)
+        if node in look().masters:  # the others miss more that way
+            yield _wish("resync", node=node, halfway=False)
 
 
 def _spare_nodes(seen: Observation) -> list[int]:
@@ -131,6 +133,19 @@ def _restart(_: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
     yield from (_wish("restart"), _wish("reconnect"), _LOCK_FILE, _UNLOCK)
 
 
+def _missed_deletion(look: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
+    """A node misses the deletion of a snapshot, and perhaps of entries."""
+    node = dice.choice(_spare_nodes(look()))
+    if not look().nodes[node].snapshots:
+        yield from (_LOCK_DIRECTORY, _wish("snapshot", client=0), _UNLOCK, _wish("resync", node=node, halfway=False))
+    if node in look().masters:
+        yield _wish("fail", node=node, during=None)
+    yield from (_LOCK_DIRECTORY, _wish("delete_snapshot", client=0))
+    if dice.randrange(2):
+        yield _wish("delete", client=0)
+    yield from (_UNLOCK, _wish("reconnect", node=node), _wish("resync", node=node, halfway=False))
+
+
 def _many_snapshots(look: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
     """The super-root gets an indirect block."""
     missing = SET_COUNT + dice.randrange(2) - max(len(node.snapshots) for node in look().nodes)
@@ -145,12 +160,16 @@ def _soft_writes(look: Callable[[], Observation], dice: Random) -> Iterator[Wish
     if not look().soft_masters:
         return
     node = dice.choice(look().soft_masters)
-    for merges_left in reversed(range(dice.randint(1, 2))):
-        for _ in range(dice.randint(1, 3)):
-            yield _wish("soft_write", "soft_write", "soft_save", node=node)
-        if dice.randrange(3) == 0:
+    write = _wish("soft_write", "soft_write", "soft_save", node=node)
+    yield from [write] * dice.randint(1, 3)
+    if dice.randrange(3) == 0:
+        yield from _write_of_the_file()
+    if dice.randrange(2):
+        yield _wish("merge", node=node, halfway=True)
+        yield from [write] * dice.randint(0, 2)
+        if dice.randrange(2):
             yield from _write_of_the_file()
-        yield _wish("merge", node=node, halfway=merges_left > 0)
+    yield _wish("merge", node=node, halfway=False)
 
 
 def _errors_in_a_transaction(look: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
@@ -177,6 +196,8 @@ def episodes_for(seen: Observation, features: frozenset[Feature]) -> list[Episod
     episodes: list[Episode] = [_restart, _restart, _many_snapshots, _absence]
     if _spare_nodes(seen):
         episodes += [_absence] * 6
+        if {Feature.SNAPSHOT_DELETIONS, Feature.OPERATIONS} <= features:
+            episodes += [_missed_deletion] * 3
         if {Feature.BALLAST, Feature.ENTRIES} <= features:
             episodes += [_copy_without_space] * 6
     if len(seen.masters) > majority_of(len(seen.masters)):

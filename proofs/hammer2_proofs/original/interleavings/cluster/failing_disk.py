@@ -77,6 +77,7 @@ class FailingDisk(Disk):
         self._passed: Final = Counter[Moment]()
         self._choose: Choose | None = None
         self.on_message = self._pass_message
+        self.before_a_crash: Callable[[], None] = lambda: None
 
     def begin_step(self, choose: Choose) -> None:
         """Count from zero."""
@@ -110,6 +111,15 @@ class FailingDisk(Disk):
         """Let all blocks be readable again."""
         for striker in self._strikers:
             striker.mend()
+
+    def write_back(self) -> None:
+        """Store the cache without being asked to, as a disk may at any time."""
+        self._store_cache()
+
+    def lose_power(self) -> None:
+        """See ``Disk``."""
+        self.before_a_crash()
+        super().lose_power()
 
     async def read(self, offset: int, length: int) -> bytes:
         """See ``Disk``."""

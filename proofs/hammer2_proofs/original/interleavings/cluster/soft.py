@@ -15,6 +15,7 @@ from hammer2_cluster.reference import (
 )
 from hammer2_proofs.original.interleavings.cluster.disk_errors import is_down_or_faulted
 from hammer2_proofs.original.interleavings.cluster.observer import copies_in
+from hammer2_proofs.original.interleavings.cluster.step_faults import failing_disks
 from hammer2_proofs.original.interleavings.invariants import check_vote
 from hammer2_proofs.original.interleavings.subject import Answer, FileState, Member, Merge, Reply, SoftWrite, Vote
 from hammer2_spec.vocabulary import PfsType
@@ -52,7 +53,10 @@ def soft_write(
     except (StoreError, DamagedError, UnknownOutcomeError) as error:
         if not is_down_or_faulted(cluster, node):
             raise
-        if not isinstance(error, UnknownOutcomeError) or cluster.pending(node).get(FILE_NAME) != data:
+        if not isinstance(error, UnknownOutcomeError):
+            return []
+        failing_disks(cluster)[node].write_back()  # if its syncs keep failing, the outcome would stay open
+        if cluster.pending(node).get(FILE_NAME) != data:
             return []
     return [Answer(Reply.SOFT_WRITTEN, None, write)]
 

@@ -2,12 +2,14 @@
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Final, cast
 
 from hammer2_cluster.reference import NodeState, ReferenceCluster
 from hammer2_cluster.reference.disk import Disk
-from hammer2_cluster.reference.inspection import disks_of
+from hammer2_cluster.reference.inspection import disks_of, engine_of
 from hammer2_cluster.reference.stepping import SteppedEngine
+from hammer2_cluster.replication.resynchronization.resync_worker import SynchronizationThread
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
 from hammer2_proofs.original.interleavings.cluster.failing_disk import (
     CRASH,
@@ -20,11 +22,13 @@ from hammer2_proofs.original.interleavings.cluster.failing_disk import (
 )
 from hammer2_proofs.original.interleavings.cluster.followed import FollowedCluster
 from hammer2_proofs.original.interleavings.cluster.striking import FLIPS
+from hammer2_proofs.original.interleavings.invariants import Situation
 from hammer2_proofs.original.interleavings.subject import Observation, Step
 from hammer2_proofs.support.aiming import Aim, Subject
 
 _ENGINE: Final = Subject(("hammer2_cluster.",), tops={SteppedEngine.step.__code__})
 _MASTERS_WITH_A_SPARE: Final = 3
+NOTHING_TO_COPY: Final = "resync of nothing new"
 
 
 class FailingCluster(FollowedCluster):
@@ -32,6 +36,17 @@ class FailingCluster(FollowedCluster):
 
     def _new_disks(self) -> list[Disk]:
         return [FailingDisk(node, disk.durable) for node, disk in enumerate(super()._new_disks())]
+
+    def _start_engine(self, clients: int) -> None:
+        super()._start_engine(clients)
+        self.gave_up_before_a_crash: dict[int, bool] = {}
+        """For each node that has crashed: whether its resync worker had given up by then."""
+        for node, disk in enumerate(failing_disks(self)):
+            disk.before_a_crash = partial(_note_worker, self.gave_up_before_a_crash, self._engine.watchers[node], node)
+
+
+def _note_worker(gave_up: dict[int, bool], worker: SynchronizationThread, node: int) -> None:
+    gave_up[node] = worker.has_given_up
 
 
 def failing_disks(cluster: ReferenceCluster) -> Sequence[FailingDisk]:
@@ -56,37 +71,55 @@ def faults_of_the_step(cluster: ReferenceCluster) -> list[Fault]:
     return [fault for disk in failing_disks(cluster) for fault in disk.faults]
 
 
-def end_bad_sectors(cluster: ReferenceCluster, masters: int) -> None:
-    """Repair the bad sectors, unless the cluster must do that: they are in the trees of one of three or more masters.
+def repair_sectors(cluster: ReferenceCluster, masters: int) -> None:
+    """Repair the bad sectors, except those that the cluster must survive: in the trees of one of three or more masters.
 
     Only its own node has a header, a freemap or a soft write.
     """
     disks = failing_disks(cluster)
-    damaged = [node for node, disk in enumerate(disks) if disk.bad_sectors]
-    has_other_copies = len(damaged) == 1 and damaged[0] < masters and masters >= _MASTERS_WITH_A_SPARE
-    if not (has_other_copies and min(disks[damaged[0]].bad_sectors) >= RESERVED_BYTES):
-        for disk in disks:
+    tolerated = [disk for disk in disks[:masters] if min(disk.bad_sectors, default=0) >= RESERVED_BYTES]
+    for disk in disks:
+        if masters < _MASTERS_WITH_A_SPARE or disk not in tolerated[:1]:
             disk.repair_sectors()
 
 
 def aimed(aim: Aim, cluster: ReferenceCluster, seen: Observation, step: Step, *, may_flip: bool) -> Choose:
     """Return the choice that asks the aim at each access and message of a step."""
-    aim.begin_step()
-    states = [_state_of(node, seen) for node in range(len(seen.nodes))]
+    in_sync = {*seen.masters}.intersection(seen.nodes_in(NodeState.IN_SYNC))
+    engine = engine_of(cluster)
+    passes = _passes_of(engine)
 
     def choose(node: int, moment: Moment, _after: int) -> str | None:
+        nonlocal passes
+        if passes != (passes := _passes_of(engine)):
+            aim.begin_attempt()
         is_needed = step.rule == "restart" and sum(disk.has_power for disk in disks_of(cluster)) == 1
         excluded = (() if may_flip else FLIPS) + ((CRASH, CRASH_AFTERWARDS) if is_needed else ())
         possible = {how: sort for how, sort in FAULTS_AT[moment].items() if how not in excluded}
-        return aim.choose(_ENGINE.stack(), f"{moment}, {states[node]}", possible)
+        return aim.choose(_ENGINE.stack(), f"{moment}, {'beside a master' if in_sync - {node} else 'alone'}", possible)
 
     return choose
 
 
-def _state_of(node: int, seen: Observation) -> str:
-    """A wrong conclusion shows most easily if the node must lose something, or if no other copy corrects it."""
-    newest = max(seen.nodes, key=lambda each: each.tid)
-    if dict(seen.nodes[node].snapshots).keys() - dict(newest.snapshots).keys():
-        return "with a snapshot to drop"
-    others = [seen.nodes[other] for other in seen.masters if other != node]
-    return "beside a master" if any(other.state is NodeState.IN_SYNC for other in others) else "alone"
+def _passes_of(engine: SteppedEngine) -> list[tuple[int, int]]:
+    """Return a value that changes whenever a resync begins again."""
+    workers = zip(engine.watchers, engine.resyncs, strict=True)
+    return [(worker.failures_in_a_row.total(), max(1, resync.progress.passes)) for worker, resync in workers]
+
+
+def situation_of(step: Step, now: Situation) -> str:
+    """Name the work of a step. A wrong conclusion shows most easily if something must go, or must not come again."""
+    seen = now.seen
+    if step.rule not in ("resync", "merge"):
+        return step.rule
+    number = dict(step.arguments)["node"]
+    node, newest = seen.nodes[number], max(seen.nodes, key=lambda each: each.tid)
+    if step.rule == "merge":
+        has_new_writes = any(write.node == number for write in now.expected.soft_writes)
+        return "merge" if has_new_writes else "merge of nothing new"
+    own, wanted = dict(node.snapshots).keys(), dict(newest.snapshots).keys()
+    if own - wanted:
+        return "resync that drops a snapshot" if wanted else "resync that drops all snapshots"
+    if wanted - own:
+        return "resync that brings a snapshot"
+    return "resync" if node.contents != newest.contents else NOTHING_TO_COPY

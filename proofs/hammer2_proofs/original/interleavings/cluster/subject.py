@@ -21,7 +21,7 @@ from hammer2_cluster.reference.inspection import engine_of
 from hammer2_cluster.replication.resynchronization.resync_worker import ATTEMPTS
 from hammer2_proofs.original.interleavings.cluster import calls, disk_errors, read_only, soft
 from hammer2_proofs.original.interleavings.cluster.observer import Entries, content_of, observation_of
-from hammer2_proofs.original.interleavings.cluster.step_faults import end_bad_sectors, failing_disks
+from hammer2_proofs.original.interleavings.cluster.step_faults import failing_disks, repair_sectors
 from hammer2_proofs.original.interleavings.invariants import quorum_of
 from hammer2_proofs.original.interleavings.subject import (
     BALLAST,
@@ -109,7 +109,7 @@ class ReferenceSubject:
         self._cluster.cancel_planned_failures()
         for node in range(len(self._seen.nodes)):
             disk_errors.cancel_disk_error(engine_of(self._cluster), node)
-        end_bad_sectors(self._cluster, len(self._seen.masters))
+        self._repair_sectors()
 
     def close(self) -> None:
         """See ``Subject``."""
@@ -179,6 +179,9 @@ class ReferenceSubject:
         if paused and node in self._seen.masters:
             disk_errors.pause_worker(engine_of(self._cluster), node)
             self._paused_workers.add(node)
+
+    def _repair_sectors(self) -> None:
+        repair_sectors(self._cluster, len(self._seen.masters))
 
     def _resume_workers(self) -> None:
         while self._paused_workers:
