@@ -39,7 +39,11 @@ def is_in_a_wrong_slot(cluster: Cluster) -> bool:
 
 
 def _error_free_members(cluster: Cluster | None) -> list[Chain]:
-    return [] if cluster is None else [chain for _, chain in cluster.members() if not chain.error]
+    """A marked node has missed a write of this lock, so it may still have an element that the others lack."""
+    if cluster is None:
+        return []
+    marked = cluster.pmp.behind if cluster.pmp else ()
+    return [chain for node, chain in cluster.members() if not (chain.error or node in marked)]
 
 
 def _check_source(engine: SteppedEngine, chain: Chain) -> None:

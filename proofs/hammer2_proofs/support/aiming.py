@@ -44,10 +44,10 @@ class Manner(Enum):
 
     NOTHING = auto()
     """A further fault could undo a wrong conclusion."""
+    NEW_PLACES = auto()
+    """Each place that has never failed does. Many are reached only after another fault. The next two include this."""
     ECHOES = auto()
     """Its stack fails again, also on the other nodes."""
-    NEW_PLACES = auto()
-    """Each place that has never failed does. Many are reached only after another fault."""
     ANOTHER = auto()
     """One more fault, at any place that is due."""
 
@@ -63,10 +63,17 @@ class Policy(NamedTuple):
 
 _ERRORS: Final = (Sort.SINGLE, Sort.REPEATED, Sort.LASTING)
 _SORTS: Final = (tuple(Sort), tuple(Sort), _ERRORS, _ERRORS, _ERRORS[:2], _ERRORS[:2], *((sort,) for sort in Sort))
-_MANNERS: Final = (*[Manner.NOTHING] * 4, Manner.ECHOES, Manner.ECHOES, Manner.NEW_PLACES, Manner.ANOTHER)
+_MANNERS: Final = (
+    *[Manner.NOTHING] * 4,
+    Manner.ECHOES,
+    Manner.ECHOES,
+    Manner.NEW_PLACES,
+    Manner.NEW_PLACES,
+    Manner.ANOTHER,
+)
 _LEAST_SHARES: Final = (0.05, 0.3)
 _FULLY_AIMED_ROUNDS: Final = 2
-_MOST_FAULTS_PER_STEP: Final = 8
+_MOST_FAULTS_PER_STEP: Final = 12
 
 
 class Subject(NamedTuple):
@@ -141,7 +148,7 @@ class Aim:
         faults = [fault for fault, sort in possible.items() if sort in policy.sorts]
         may_follow = step.faults_of_the_attempt < (2 if policy.manner is Manner.ANOTHER else 1)
         if not history.faults:
-            is_due = may_follow or policy.manner is Manner.NEW_PLACES
+            is_due = may_follow or policy.manner is not Manner.NOTHING
             return self._dice.choice(faults or [*possible]) if is_due else None
         if not (faults and step.is_aimed and may_follow):
             return None

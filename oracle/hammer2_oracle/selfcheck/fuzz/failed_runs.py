@@ -1,5 +1,6 @@
 """Take the steps of an example without Hypothesis, and describe a run that fails."""
 
+import time
 import traceback
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
@@ -66,10 +67,12 @@ class Played(NamedTuple):
     error: Exception | None
     has_taken_all_steps: bool
     """If so, an error is one of the final checks."""
+    cpu_seconds: float = 0
 
 
 def play(player: Player, steps: Iterable[Step], *, skips_stale_steps: bool = False, finishes: bool = True) -> Played:
     """Take steps, and run the final checks. Raise StaleStepError at a step that cannot be taken."""
+    began = time.process_time()
     taken: tuple[Step, ...] | None = None
     try:
         with (
@@ -92,7 +95,8 @@ def play(player: Player, steps: Iterable[Step], *, skips_stale_steps: bool = Fal
     except StaleStepError:
         raise
     except Exception as error:  # noqa: BLE001 - any exception is a failure of the code under test
-        return Played(player.steps() if taken is None else taken, error, taken is not None)
+        steps = player.steps() if taken is None else taken
+        return Played(steps, error, taken is not None, time.process_time() - began)
     return Played(taken, None, has_taken_all_steps=True)
 
 

@@ -10,8 +10,9 @@ from hammer2_oracle.selfcheck.fuzz.failed_runs import FailedRun, Played, failed_
 from hammer2_oracle.selfcheck.fuzz.player import Player, new_player
 from hammer2_proofs.support.shrinking import shrink, without_blocks
 
-SHRINK_SECONDS: Final = 30
+SHRINK_SECONDS: Final = 15
 """The limit for shrinking. It is in CPU time, so that a busy machine prints the same program as a quiet one."""
+_SHORTEST_ENDING: Final = 6
 
 Steps = tuple[Step, ...]
 
@@ -20,12 +21,16 @@ def shrink_steps(player: Player, played: Played, keep: Callable[[FailedRun], Non
     """Shrink the failing run of a player. ``keep`` gets each smaller failure at once, so that Ctrl-C loses none."""
     assert played.error is not None  # noqa: S101 - narrows the type
     kind = kind_of(played.error)
-    deadline = time.process_time() + SHRINK_SECONDS
+    deadline = time.process_time() + SHRINK_SECONDS - played.cpu_seconds
     tried = {repr(played.steps)}
+
+    def has_time() -> bool:
+        """The next attempt may take as long as the last run that failed."""
+        return time.process_time() + played.cpu_seconds < deadline
 
     def candidates(_: Steps) -> Iterator[Steps]:
         """Start from the steps that were really taken, which may be fewer than the last candidate has."""
-        return takewhile(lambda _: time.process_time() < deadline, _simpler(player, played.steps))
+        return takewhile(lambda _: has_time(), _simpler(player, played.steps))
 
     def fails(steps: Steps) -> bool:
         nonlocal player, played
@@ -41,7 +46,18 @@ def shrink_steps(player: Player, played: Played, keep: Callable[[FailedRun], Non
         keep(failed_run(result.error, other, result.steps))
         return True
 
+    for ending in _endings(played.steps):
+        if not has_time() or fails(ending):
+            break
     shrink(played.steps, candidates, fails, is_large=lambda _: True)
+
+
+def _endings(steps: Steps) -> Iterator[Steps]:
+    """Yield the first step with ever more of the last ones. These are quick to try, and the cause is often recent."""
+    length = _SHORTEST_ENDING
+    while length < len(steps) // 2:
+        yield steps[0], *steps[-length:]
+        length += length * 2 // 3
 
 
 def _simpler(player: Player, steps: Steps) -> Iterator[Steps]:

@@ -188,10 +188,16 @@ def last_contents(writes: Sequence[SoftWrite]) -> list[Content]:
     return [write.content for write in writes if write.content not in replaced_contents]
 
 
-def unseen_contents(writes: Sequence[SoftWrite]) -> list[Content]:
-    """Return those of the last contents that no later writer has seen. With one writer, they are all."""
-    bases = {write.base for write in writes}
-    return [content for content in last_contents(writes) if content not in bases]
+def required_contents(writes: Sequence[SoftWrite], merge: Merge) -> list[Content]:
+    """Return those of the last contents that a merge must store. With one writer and without damage, they are all.
+
+    A client that saves again after another's write may still replace its own. A write whose only copy can be read
+    neither by the next write nor by the merge is given up.
+    """
+    optional = {write.base for write in writes}
+    if merge.has_met_damage:
+        optional |= {write.content for write, following in pairwise(writes) if following.has_met_damage}
+    return [content for content in last_contents(writes) if content not in optional]
 
 
 def _without_effective(writes: tuple[SoftWrite, ...], committed: Collection[Content]) -> tuple[SoftWrite, ...]:

@@ -16,7 +16,7 @@ from hammer2_proofs.original.interleavings.expectations import (
     Register,
     Snapshot,
     last_contents,
-    unseen_contents,
+    required_contents,
 )
 from hammer2_proofs.original.interleavings.subject import (
     Answer,
@@ -266,17 +266,21 @@ def a_resynchronized_node_equals_the_quorum(now: Situation) -> Iterator[str]:
 
 
 def a_soft_write_never_votes(now: Situation) -> Iterator[str]:
-    """A soft write changes the version of no node, not even that of its own."""
-    if [answer.reply for answer, _ in now.answers] == [Reply.SOFT_WRITTEN]:
+    """A soft write changes the version of no node, not even that of its own.
+
+    Only repeated errors let a resync worker do so in that step: one that had given up goes on, or it erases a disk.
+    """
+    has_woken_a_worker = any(node.has_given_up for node in now.nodes_before)
+    if [answer.reply for answer, _ in now.answers] == [Reply.SOFT_WRITTEN] and not has_woken_a_worker:
         for number, (before, node) in enumerate(zip(now.nodes_before, now.seen.nodes, strict=True)):
-            if (before.tid, before.contents) != (node.tid, node.contents):
+            if node.contents and (before.tid, before.contents) != (node.tid, node.contents):
                 yield f"a soft write has changed node {number} to {node.contents} at tid {node.tid}"
 
 
 def a_soft_write_stays_readable(now: Situation) -> Iterator[str]:
     """A soft master shows its last write, until the quorum has it or a merge has brought it back as a conflict copy.
 
-    It shows another content only after a soft write, or with another version.
+    It shows another content only after a soft write, or with another version. Without a version, it refuses all locks.
     """
     if all(answer.reply is not Reply.SOFT_WRITTEN for answer, _ in now.answers):
         for number, (before, node) in enumerate(zip(now.nodes_before, now.seen.nodes, strict=False)):
@@ -284,7 +288,7 @@ def a_soft_write_stays_readable(now: Situation) -> Iterator[str]:
                 yield f"soft master {number} goes from {before.soft_content!r} to {node.soft_content!r} by itself"
     for write in {write.node: write for write in now.expected.soft_writes}.values():
         node = now.seen.nodes[write.node]
-        if write.content not in (node.soft_content, *node.copies):
+        if node.contents and write.content not in (node.soft_content, *node.copies):
             yield f"soft master {write.node} shows {node.soft_content!r}, expected {write.content!r}"
 
 
@@ -297,13 +301,11 @@ def _committed_merges(now: Situation) -> Iterator[tuple[Merge, FileState, list[S
 
 
 def a_soft_write_takes_effect_once(now: Situation) -> Iterator[str]:
-    """A merge stores each write that is left, as the file or as a copy that it names, and stores nothing else.
-
-    If a client has saved again after the write of another, the merge may also replace that client's earlier write.
-    """
+    """A merge stores each write that is left, as the file or as a copy that it names, and stores nothing else."""
     for merge, after, writes in _committed_merges(now):
         new_file = [] if after.content == merge.before.content else [after.content]
-        least, most = (Counter([*left(writes), *merge.before.copies]) for left in (unseen_contents, last_contents))
+        least = Counter([*required_contents(writes, merge), *merge.before.copies])
+        most = Counter([*last_contents(writes), *merge.before.copies])
         if not least <= Counter([*new_file, *after.copies]) <= most:
             yield f"a merge of {last_contents(writes)} has turned {merge.before} into {after}"
         if untold := set(after.copies).difference(merge.before.copies, merge.told):

@@ -5,7 +5,10 @@ from collections.abc import Callable, Iterable, Mapping
 from enum import StrEnum
 from typing import Final, NamedTuple
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.reference.disk import Disk, Image
+from hammer2_cluster.storage.tree.making import open_volume
+from hammer2_cluster.storage.tree.volume_header import confirmed_tid, generations
 from hammer2_proofs.original.interleavings.cluster.striking import (
     Strike,
     Striker,
@@ -112,9 +115,12 @@ class FailingDisk(Disk):
         for striker in self._strikers:
             striker.mend()
 
-    def write_back(self) -> None:
-        """Store the cache without being asked to, as a disk may at any time."""
+    def settle(self) -> None:
+        """Store the cache, and decide about a header that is not confirmed, as a mount without a fault does."""
         self._store_cache()
+        copy = Disk(self.durable)
+        at_once(open_volume(copy, confirmed_tid=confirmed_tid([at_once(generations(copy))])))
+        self.durable = copy.durable
 
     def lose_power(self) -> None:
         """See ``Disk``."""

@@ -5,6 +5,7 @@ from enum import Enum, auto
 
 from hammer2_cluster import reference
 from hammer2_cluster.core.errors import DamagedError
+from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.reference import (
     FILE_NAME,
     NodeState,
@@ -42,6 +43,8 @@ def soft_write(
     """
     masters = sum(other.type == PfsType.MASTER for other in cluster.nodes)
     write = None
+    disk = failing_disks(cluster)[node]
+    errors_before = disk.errors
     try:
         with cluster.lock(client, soft=node) as file:
             check_vote(Vote(masters, (Member(node, PfsType.SOFT_MASTER, cluster.nodes[node].tid),), file.decision))
@@ -55,9 +58,10 @@ def soft_write(
             raise
         if not isinstance(error, UnknownOutcomeError):
             return []
-        failing_disks(cluster)[node].write_back()  # if its syncs keep failing, the outcome would stay open
+        disk.settle()  # otherwise later errors could still decide the outcome
         if cluster.pending(node).get(FILE_NAME) != data:
             return []
+    write = deref(write)._replace(has_met_damage=disk.errors > errors_before + 1)
     return [Answer(Reply.SOFT_WRITTEN, None, write)]
 
 
@@ -83,6 +87,8 @@ def merge(
             cluster.cut(failing, after=messages)
     if cluster.nodes[node].state is NodeState.FAILED:
         return answers
+    disk = failing_disks(cluster)[node]
+    errors_before = disk.errors
     try:
         conflicts = cluster.merge(node, client, halfway=halfway)
     except UnknownOutcomeError:
@@ -96,7 +102,10 @@ def merge(
     masters = {number: other.tid for number, other in enumerate(cluster.nodes) if other.type == PfsType.MASTER}
     entries = cluster.entries(max(masters, key=masters.__getitem__))
     told = tuple(entries[conflict.copy] for conflict in conflicts if conflict.copy is not None)
-    return [*answers, Answer(Reply.MERGED, None, Merge(node, before, _state_of(entries), told))]
+    return [
+        *answers,
+        Answer(Reply.MERGED, None, Merge(node, before, _state_of(entries), told, disk.errors > errors_before + 1)),
+    ]
 
 
 def _state_of(entries: Mapping[bytes, bytes]) -> FileState:
