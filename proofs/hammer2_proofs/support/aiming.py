@@ -39,39 +39,34 @@ class Sort(Enum):
     """A crash, or a lost link."""
 
 
-class Manner(Enum):
-    """What may follow a fault within the same attempt of a call."""
+class Sequel(Enum):
+    """The other places that may fail after a fault, within the same attempt of a call."""
 
-    NOTHING = auto()
+    NONE = auto()
     """A further fault could undo a wrong conclusion."""
     NEW_PLACES = auto()
-    """Each place that has never failed does. Many are reached only after another fault. The next two include this."""
-    ECHOES = auto()
-    """Its stack fails again, also on the other nodes."""
+    """Each that has never failed. Many are reached only after another fault."""
     ANOTHER = auto()
-    """One more fault, at any place that is due."""
+    """Those, and one that is due."""
 
 
 class Policy(NamedTuple):
     """How one run is aimed. Different policies find different bugs."""
 
     sorts: tuple[Sort, ...]
-    manner: Manner
+    sequel: Sequel
+    insists: bool
+    """Whether the accesses after a single error fail too while they have the same stack: retries and other copies."""
     least_share: float
     """The share of the steps that are aimed in a situation whose places have all failed often."""
 
 
 _ERRORS: Final = (Sort.SINGLE, Sort.REPEATED, Sort.LASTING)
-_SORTS: Final = (tuple(Sort), tuple(Sort), _ERRORS, _ERRORS, _ERRORS[:2], _ERRORS[:2], *((sort,) for sort in Sort))
-_MANNERS: Final = (
-    *[Manner.NOTHING] * 4,
-    Manner.ECHOES,
-    Manner.ECHOES,
-    Manner.NEW_PLACES,
-    Manner.NEW_PLACES,
-    Manner.ANOTHER,
-)
+_SORTS: Final = (tuple(Sort), tuple(Sort), _ERRORS, _ERRORS, _ERRORS[:2], _ERRORS[:1], *((sort,) for sort in Sort))
+_SEQUELS: Final = (*[Sequel.NONE] * 4, *[Sequel.NEW_PLACES] * 3, Sequel.ANOTHER)
 _LEAST_SHARES: Final = (0.05, 0.3)
+_WRAPPERS: Final = ("hammer2_cluster.core", "hammer2_cluster.runners", "real_disks.link")
+"""Their calls make no new place. They only check contracts, pass work on, or try it again."""
 _FULLY_AIMED_ROUNDS: Final = 2
 _MOST_FAULTS_PER_STEP: Final = 12
 
@@ -105,7 +100,8 @@ class Aim:
         self._step = _Step("", is_aimed=False)
 
     def _drawn_policy(self) -> Policy:
-        return Policy(self._dice.choice(_SORTS), self._dice.choice(_MANNERS), self._dice.choice(_LEAST_SHARES))
+        choice = self._dice.choice
+        return Policy(choice(_SORTS), choice(_SEQUELS), choice([True, True, False]), choice(_LEAST_SHARES))
 
     def begin_run(self) -> None:
         """Draw the next policy."""
@@ -127,28 +123,27 @@ class Aim:
         """Return one of the faults that an access can have, or None."""
         step = self._step
         history = self._places.setdefault(f"{stack} ({state})", History())
-        if not possible or len(step.faults) >= _MOST_FAULTS_PER_STEP:
+        if not possible or step.faults >= _MOST_FAULTS_PER_STEP:
             return None
-        fault = self._echo(stack, possible) or self._fault_that_is_due(history, possible)
-        if fault is not None:
+        if step.last_fault and step.last_fault[0] == stack and possible.get(step.last_fault[1]) is Sort.SINGLE:
+            step.faults += 1
+            history.faults.add(step.last_fault[1])
+            return step.last_fault[1]
+        step.last_fault = None
+        if (fault := self._fault_that_is_due(history, possible)) is not None:
             history.faults.add(fault)
             history.counts[step.situation] = history.counts.get(step.situation, 0) + 1
-            step.faults.append((stack, fault))
+            step.faults += 1
             step.faults_of_the_attempt += 1
+            step.last_fault = (stack, fault) if self._policy.insists else None
         return fault
-
-    def _echo(self, stack: str, possible: Mapping[str, Sort]) -> str | None:
-        if self._policy.manner is not Manner.ECHOES:
-            return None
-        echoes = (fault for earlier, fault in self._step.faults if earlier == stack and possible.get(fault) in _ERRORS)
-        return next(echoes, None)
 
     def _fault_that_is_due(self, history: History, possible: Mapping[str, Sort]) -> str | None:
         step, policy = self._step, self._policy
         faults = [fault for fault, sort in possible.items() if sort in policy.sorts]
-        may_follow = step.faults_of_the_attempt < (2 if policy.manner is Manner.ANOTHER else 1)
+        may_follow = step.faults_of_the_attempt < (2 if policy.sequel is Sequel.ANOTHER else 1)
         if not history.faults:
-            is_due = may_follow or policy.manner is not Manner.NOTHING
+            is_due = may_follow or policy.sequel is not Sequel.NONE
             return self._dice.choice(faults or [*possible]) if is_due else None
         if not (faults and step.is_aimed and may_follow):
             return None
@@ -162,9 +157,10 @@ class Aim:
 class _Step:
     situation: str
     is_aimed: bool
-    faults: list[tuple[str, str]] = field(default_factory=list)
-    """Each with its stack."""
+    faults: int = 0
     faults_of_the_attempt: int = 0
+    last_fault: tuple[str, str] | None = None
+    """The stack and the fault of the last access, if the next one may fail in the same way."""
     passed: list[int] = field(default_factory=list)
     """The count of each place that could have failed."""
 
@@ -179,7 +175,7 @@ def _calls_above(frame: FrameType | None, subject: Subject) -> tuple[_Call, ...]
         if frame.f_code in subject.tops:
             break
         module = frame.f_globals.get("__name__", "")
-        if module.startswith(subject.packages):
+        if module.startswith(subject.packages) and not module.startswith(_WRAPPERS):
             calls.append((module, frame.f_code, frame.f_lasti))
         frame = frame.f_back
     return tuple(calls)
@@ -189,11 +185,8 @@ def _calls_above(frame: FrameType | None, subject: Subject) -> tuple[_Call, ...]
 def _stack_name(calls: tuple[_Call, ...]) -> str:
     """Return a name that is the same in every process. It comes from a set, so the depth of a recursion is ignored."""
     lines = {f"{module}:{_line_at(code, offset)}" for module, code, offset in calls}
-    callers = [code.co_qualname for module, code, _ in calls if not module.startswith(_PLUMBING)]
+    callers = [code.co_qualname for module, code, _ in calls if not module.startswith("hammer2_cluster.storage")]
     return f"{callers[0] if callers else 'the storage'} {crc32(' '.join(sorted(lines)).encode()):08x}"
-
-
-_PLUMBING: Final = ("hammer2_cluster.storage", "hammer2_cluster.core", "hammer2_cluster.runners", "real_disks.link")
 
 
 def _line_at(code: CodeType, offset: int) -> int | None:

@@ -128,7 +128,7 @@ def _restart(_: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
     """The cluster restarts, perhaps in the middle of a commit's work."""
     if dice.randrange(2):
         yield from _changes(dice)
-        yield _wish("fail", during=dice.choice(["header", "confirmation"]))
+        yield _wish("fail", during=dice.choice(["header", "confirmation", "confirmation"]))
         yield _UNLOCK
     yield from (_wish("restart"), _wish("reconnect"), _LOCK_FILE, _UNLOCK)
 
@@ -137,7 +137,8 @@ def _missed_deletion(look: Callable[[], Observation], dice: Random) -> Iterator[
     """A node misses the deletion of a snapshot, and perhaps of entries."""
     node = dice.choice(_spare_nodes(look()))
     if not look().nodes[node].snapshots:
-        yield from (_LOCK_DIRECTORY, _wish("snapshot", client=0), _UNLOCK, _wish("resync", node=node, halfway=False))
+        yield from (_LOCK_DIRECTORY, *[_wish("snapshot", client=0)] * dice.randint(1, 3), _UNLOCK)
+        yield _wish("resync", node=node, halfway=False)
     if node in look().masters:
         yield _wish("fail", node=node, during=None)
     yield from (_LOCK_DIRECTORY, _wish("delete_snapshot", client=0))

@@ -5,12 +5,14 @@ from contextlib import contextmanager
 from functools import partial
 from typing import Final, cast
 
+from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.reference import NodeState, ReferenceCluster
 from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.reference.inspection import disks_of, engine_of
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.replication.resynchronization.resync_worker import SynchronizationThread
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
+from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_proofs.original.interleavings.cluster.failing_disk import (
     CRASH,
     CRASH_AFTERWARDS,
@@ -23,12 +25,14 @@ from hammer2_proofs.original.interleavings.cluster.failing_disk import (
 from hammer2_proofs.original.interleavings.cluster.followed import FollowedCluster
 from hammer2_proofs.original.interleavings.cluster.striking import FLIPS
 from hammer2_proofs.original.interleavings.invariants import Situation
-from hammer2_proofs.original.interleavings.subject import Observation, Step
+from hammer2_proofs.original.interleavings.subject import BALLAST, Observation, Step
 from hammer2_proofs.support.aiming import Aim, Subject
 
 _ENGINE: Final = Subject(("hammer2_cluster.",), tops={SteppedEngine.step.__code__})
 _MASTERS_WITH_A_SPARE: Final = 3
-NOTHING_TO_COPY: Final = "resync of nothing new"
+_NOTHING_TO_COPY: Final = "resync of nothing new"
+ROUTINE: Final = ("reconnect", _NOTHING_TO_COPY)
+"""The situations in which a node only returns."""
 
 
 class FailingCluster(FollowedCluster):
@@ -71,15 +75,19 @@ def faults_of_the_step(cluster: ReferenceCluster) -> list[Fault]:
     return [fault for disk in failing_disks(cluster) for fault in disk.faults]
 
 
-def repair_sectors(cluster: ReferenceCluster, masters: int) -> None:
+def repair_sectors(cluster: ReferenceCluster, seen: Observation) -> None:
     """Repair the bad sectors, except those that the cluster must survive: in the trees of one of three or more masters.
 
-    Only its own node has a header, a freemap or a soft write.
+    Only its own node has a header, a freemap or a soft write. Beside ballast none stays: a full master and a damaged
+    one may both have to be erased, and neither may be while the other is out.
     """
+    versions = [contents for node in seen.nodes for contents in (node.contents, *dict(node.snapshots).values())]
+    is_cramped = any((BALLAST, b"") in part for contents in versions for part in contents if isinstance(part, tuple))
+    masters = len(seen.masters)
     disks = failing_disks(cluster)
     tolerated = [disk for disk in disks[:masters] if min(disk.bad_sectors, default=0) >= RESERVED_BYTES]
     for disk in disks:
-        if masters < _MASTERS_WITH_A_SPARE or disk not in tolerated[:1]:
+        if masters < _MASTERS_WITH_A_SPARE or is_cramped or disk not in tolerated[:1]:
             disk.repair_sectors()
 
 
@@ -107,9 +115,13 @@ def _passes_of(engine: SteppedEngine) -> list[tuple[int, int]]:
     return [(worker.failures_in_a_row.total(), max(1, resync.progress.passes)) for worker, resync in workers]
 
 
-def situation_of(step: Step, now: Situation) -> str:
+def situation_of(step: Step, now: Situation, cluster: ReferenceCluster) -> str:
     """Name the work of a step. A wrong conclusion shows most easily if something must go, or must not come again."""
     seen = now.seen
+    if step.rule in ("reconnect", "restart"):
+        disks = [disk for node, disk in enumerate(disks_of(cluster)) if dict(step.arguments).get("node", node) == node]
+        if not all(at_once(generations(Disk(disk.durable))).is_confirmed for disk in disks):
+            return "mount of a version that is not confirmed"
     if step.rule not in ("resync", "merge"):
         return step.rule
     number = dict(step.arguments)["node"]
@@ -122,4 +134,4 @@ def situation_of(step: Step, now: Situation) -> str:
         return "resync that drops a snapshot" if wanted else "resync that drops all snapshots"
     if wanted - own:
         return "resync that brings a snapshot"
-    return "resync" if node.contents != newest.contents else NOTHING_TO_COPY
+    return "resync" if node.contents != newest.contents else _NOTHING_TO_COPY

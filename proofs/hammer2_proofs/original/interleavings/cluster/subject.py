@@ -181,7 +181,7 @@ class ReferenceSubject:
             self._paused_workers.add(node)
 
     def _repair_sectors(self) -> None:
-        repair_sectors(self._cluster, len(self._seen.masters))
+        repair_sectors(self._cluster, self._seen)
 
     def _resume_workers(self) -> None:
         while self._paused_workers:
