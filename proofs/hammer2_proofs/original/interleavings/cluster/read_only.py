@@ -56,7 +56,7 @@ def check_choice(cluster: reference.ReferenceCluster, lock: reference.ReadOnlyLo
     if lock.retained is None:
         return
     slaves = _nodes_of(cluster, PfsType.SLAVE, NodeState.IN_SYNC)
-    if slaves and lock.retained not in slaves:
+    if lock.retained not in slaves and not all(is_down_or_faulted(cluster, slave) for slave in slaves):
         raise violation(PREFERS, f"node {lock.retained} is retained, although slaves {slaves} are in sync")
     caches = _nodes_of(cluster, PfsType.CACHE, NodeState.IN_SYNC, NodeState.OUT_OF_SYNC)
     version = _version_on(cluster, lock.retained, name)
