@@ -97,13 +97,15 @@ class Batch(NamedTuple):
     """The node's tid at its first write."""
     ranges: tuple[Range, ...] = (ALL_FILES,)
     """The keys of the writes that count. ``SoftView.unmerged`` narrows them."""
+    is_lost: bool = False
+    """Whether its root could not be read. Its fields are then made up, and must never replace the stored ones."""
 
     def has_keys(self, first: int, last: int) -> bool:
         """Return whether some keys of a range count."""
         return any(start <= last and first <= end for start, end in self.ranges)
 
 
-_UNKNOWN_WRITES: Final = Batch(LAST_KEY, {}, LOST_ID, is_sealed=True, space=1)
+_UNKNOWN_WRITES: Final = Batch(LAST_KEY, {}, LOST_ID, is_sealed=True, space=1, is_lost=True)
 """Stands for the writes that a lost volume header, or a lost table of the super-root, may have led to."""
 
 

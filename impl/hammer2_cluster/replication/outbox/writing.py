@@ -186,6 +186,8 @@ def _succession(view: SoftView, name: bytes, base: bytes) -> _Succession:
         if view.digest_shown(name) == NO_FILE:
             after_loss |= AfterLoss.CREATES
         return _Succession(base, None, after_loss, follows_a_write=True)
+    if batch.is_lost:  # its root has become readable since
+        return _Succession(base, follows_a_write=True)
     if base == view.digest_of(file, inode) != UNREADABLE:
         return _Succession(base, _Predecessor(batch, file, inode), follows_a_write=True)
     if inode.type == SUPERSEDED:  # its successor was given up, and it has no content
@@ -279,7 +281,7 @@ def free_writes_of_parentless_batches(volume: Volume, view: SoftView) -> None:
                 if inode.size and name in next_bases and next_bases[name] == view.hash_of(file):
                     entries[leading(file).key] = _superseded(inode, next_bases[name])
                 next_bases[name] = inode.pfs_clid
-        if entries:
+        if entries and not batch.is_lost:
             at_once(_replace_entries(volume, batch, entries))
             at_once(_sync(volume))
 

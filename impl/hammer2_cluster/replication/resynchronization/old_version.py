@@ -10,7 +10,7 @@ from hammer2_cluster.original.objects import Blockref
 from hammer2_cluster.replication.disks import tree_diff
 from hammer2_cluster.replication.failure.restores import IN_DOUBT, refusal, refusal_as_too_old
 from hammer2_cluster.replication.outbox import restores
-from hammer2_cluster.replication.outbox.batches import LOST_ID, Batch, read_batches
+from hammer2_cluster.replication.outbox.batches import Batch, read_batches
 from hammer2_cluster.replication.outbox.marks import Mark, read_marks
 from hammer2_cluster.replication.outbox.writing import root_of
 from hammer2_cluster.replication.resynchronization.node_steps import Interrupted, NodeSteps
@@ -251,7 +251,7 @@ class OldVersion:
         for batch in batches[:1] if restores.is_restored(batches, own, quorum) is True else ():
             if (
                 batch.parent is None
-                and batch.id != LOST_ID
+                and not batch.is_lost
                 and isinstance(await self._replicas.content(batch.root), bytes)
             ):
                 inode = root_of(batch._replace(parent=own.batch_id))

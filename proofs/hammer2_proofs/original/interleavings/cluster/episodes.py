@@ -81,8 +81,12 @@ def _spare_nodes(seen: Observation) -> list[int]:
 
 
 def _absence(look: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
-    """A node misses changes, and catches up. A further commit may overtake its copy."""
+    """A node misses changes, and catches up. A rollback may come first, and a commit may overtake its copy."""
     node = dice.choice(_spare_nodes(look()) or look().masters)
+    if dice.randrange(5) == 0:
+        yield from _changes(dice)
+        yield _wish("rollback", client=0)
+        yield _UNLOCK  # for a run without rollbacks
     is_away = node in look().masters and node in _spare_nodes(look())  # any other node lags by itself
     if is_away:
         yield _wish("fail", node=node, during=None)

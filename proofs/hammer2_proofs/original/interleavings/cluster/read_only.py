@@ -36,8 +36,8 @@ def is_idle(cluster: reference.ReferenceCluster) -> bool:
 
 
 def check_members(cluster: reference.ReferenceCluster, lock: reference.ReadOnlyLock) -> None:
-    """A lock has at most one member that is no cache, and it has a focus exactly while it has that one."""
-    members = [node for node, _ in lock.cluster.members()]
+    """A lock has at most one error-free member that is no cache, and a focus exactly while it has that one."""
+    members = [node for node, chain in lock.cluster.members() if not chain.error]
     complete = [node for node in members if cluster.nodes[node].type != PfsType.CACHE]
     is_served = lock.focus in members if complete else lock.focus is None
     if complete != ([] if lock.retained is None else [lock.retained]) or not is_served:

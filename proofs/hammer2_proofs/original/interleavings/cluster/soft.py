@@ -81,10 +81,9 @@ def merge(
     except NoQuorumError, UnknownOutcomeError, WouldBlockError:
         return [*answers, Answer(Reply.REFUSED, client, able_masters=able_masters)]
     finally:
-        for failing, phase in planned_failures.items():
-            cluster.fail(failing, during=phase)
-        for failing, messages in planned_cuts.items():
-            cluster.cut(failing, after=messages)
+        for number, disk in enumerate(failing_disks(cluster)):
+            if disk.has_power:
+                disk.fails_during, disk.messages_until_cut = planned_failures.get(number), planned_cuts.get(number)
     if cluster.nodes[node].state is NodeState.FAILED:
         return answers
     disk = failing_disks(cluster)[node]
