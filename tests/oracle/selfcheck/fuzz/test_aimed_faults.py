@@ -26,7 +26,7 @@ END_STATES = {
 @pytest.mark.parametrize(("name", "seed"), [("interleavings", 1), ("disks", 1), ("cluster", 2)])
 def test_the_steps_of_an_aimed_run_repeat_it_without_the_places(name, seed, monkeypatch):
     ends = []
-    watch = machines._watch
+    watch = machines._watch  # noqa: SLF001 - only it sees each run
 
     def note_the_end(player, *arguments):
         def teardown():
@@ -79,6 +79,6 @@ def test_the_record_counts_the_places_and_the_functions_of_all_jobs():
     options = ["--machine=disks", "--minutes=1e-9", "--jobs=2", "--seed=1", "--kept=/dev/null", "--json", "--verbose"]
     result = subprocess.run([sys.executable, "-m", "hammer2_oracle", "fuzz", *options], capture_output=True, check=True)
     record = json.loads(result.stdout)
-    assert 0 < record["faulted_places"]["disks"] < record["places"]["disks"]
+    assert 0 < record["faulted_places"]["disks"] <= record["places"]["disks"]
     assert 0 < record["functions_not_entered"] < record["functions"] / 2
     assert b"hammer2_plain." in result.stderr

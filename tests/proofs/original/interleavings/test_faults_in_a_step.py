@@ -111,7 +111,7 @@ unlock(0)
         run(program)
 
 
-def test_soft_writers_that_share_one_memory_are_found():
+def test_a_save_that_builds_on_the_write_of_another_client_is_found():
     program = """
 start(Bounds(soft_masters=1, extras=("soft_saves",)))
 soft_save(0, 3)
@@ -119,7 +119,11 @@ soft_save(1, 3)
 merge(0, 3)
 """
     run(program)
-    bug = Edit("hammer2_cluster.reference.cluster:ReferenceCluster.lock", "(client, soft)", "(0, soft)")
+    bug = Edit(
+        "hammer2_cluster.replication.outbox.writing:write",
+        "base_of(name, seen, NO_FILE)",
+        "view.digest_shown(name)",
+    )
     with injected(bug, with_contracts=True), pytest.raises(AssertionError, match="a_soft_write_takes_effect_once"):
         run(program)
 

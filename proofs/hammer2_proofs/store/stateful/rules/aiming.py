@@ -72,13 +72,20 @@ class Aims:
         world = self._world
         if (node := world.site.node_of(drive)) is not None:
             self.on_point(node, point)
-        for aim in self.waiting:
-            is_active = aim.has_begun or aim.activity in ("mount", ANY_ACTIVITY)
-            if is_active and aim.point is point and world.site.drive(aim.node) is drive:
+        here = [aim for aim in self.waiting if aim.point is point and world.site.drive(aim.node) is drive]
+        counted = [aim for aim in here if aim.activity == ANY_ACTIVITY]  # they count each pass, as ``fuzz`` has done
+        for aim in counted:
+            aim.skips -= 1
+        due = [aim for aim in counted if aim.skips < 0]
+        for aim in here:
+            if aim.has_begun or aim.activity == "mount":
                 aim.skips -= 1
                 if aim.skips < 0:
-                    self.waiting.remove(aim)
-                    world.events.counts[f"a fault in a {aim.activity}, at: {point}"] += 1
-                    world.scheduler.call_at(world.now, aim.strike)
-                    world.scheduler.block(0)
-                    return
+                    due.append(aim)
+                    break
+        for aim in due:
+            self.waiting.remove(aim)
+            world.events.counts[f"a fault in a {aim.activity}, at: {point}"] += 1
+            world.scheduler.call_at(world.now, aim.strike)
+        if due:
+            world.scheduler.block(0)
