@@ -34,6 +34,7 @@ from hammer2_cluster.storage.tree.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.storage.tree.insertion import KEY_SPACE_BITS
 from hammer2_cluster.storage.tree.layout import MIN_RADIX, UNIT_BYTES
 from hammer2_cluster.storage.tree.volume import Volume, content_of, entries_in, references_in, table_of
+from hammer2_cluster.storage.tree.volume_header import ANY_TID
 from hammer2_spec.vocabulary import (
     BLOCKREF_BYTES,
     DIRHASH_VISIBLE,
@@ -71,13 +72,16 @@ async def tid_if_unmountable(steps: NodeSteps) -> int | None:
     return volume.header.mirror_tid if await has_unreadable_roots(volume) else None
 
 
-async def give_up_version(steps: NodeSteps, poll: Callable[[], None]) -> None:
+async def give_up_version(steps: NodeSteps, poll: Callable[[], None], latest_tid: int = ANY_TID) -> None:
     """Free the blocks of the target's version while it is not mounted. Raises as ``Failures.open_again`` does.
 
     Soft writes stay, and so do the snapshots of a store, which are no part of its version.
+    latest_tid: the version that was found to be needless. A mount can adopt a later one, which must stay.
     """
     for gathers_remains in (False, True):  # a full disk has only scattered units, each of which spoils a large extent
         volume = await steps.failures.open_again(steps.target)
+        if volume.header.mirror_tid > latest_tid:
+            raise Interrupted(f"node {steps.target} has a later version than its headers have shown")
         await _Emptying(steps, volume, Replicas.of({steps.target: volume}), _at_once).run(poll, gathers=gathers_remains)
 
 

@@ -147,9 +147,9 @@ class SynchronizationThread:
             return False
         reclaimer = self._resync.reclaimer
         with suppress(DeviceError, BadVolumeError, UnavailableError):
-            if await reclaimer.may_give_up_unreadable_version() and self._may_go_on():
+            if (tid := await reclaimer.needless_unreadable_tid()) is not None and self._may_go_on():
                 self._failures.disconnected(self._target, Cause.READ)
-                await reclaimer.give_up_version(check_deadline)
+                await reclaimer.give_up_version(check_deadline, tid)
                 self._activity_at_new_roots = self._activity()
                 return True
         return False

@@ -352,8 +352,12 @@ def a_node_in_sync_is_at_the_quorums_tid(now: Situation) -> Iterator[str]:
 
 
 def no_node_in_sync_needs_a_copy(now: Situation) -> Iterator[str]:
-    """A session adopts the newest version of the running masters. Only a lock may keep a node in sync behind it."""
-    newest = max((now.seen.nodes[number].tid for number in now.seen.running_masters), default=0)
+    """A session adopts the newest version of the running masters. Only a lock may keep a node in sync behind it.
+
+    A master whose worker has given up may not be mounted, so no session need see it.
+    """
+    masters = (now.seen.nodes[number] for number in now.seen.running_masters)
+    newest = max((master.tid for master in masters if not master.has_given_up), default=0)
     for number in now.seen.nodes_in(NodeState.IN_SYNC):
         node = now.seen.nodes[number]
         if node.tid < newest and not now.seen.locks:
