@@ -13,14 +13,16 @@ from hammer2_proofs.store.stateful.system import System
 from hammer2_proofs.support.aiming import Aim, Sort, Subject
 
 CALLS: Final = frozenset(
-    {"change", "start", "write", "rename", "burst", "put_many", "read", "look", "download", "idle", "restart"}
+    {"change", "start", "write", "rename", "read", "look", "download", "idle", "restart"}
     | {"resync", "replace", "soft_write", "soft_read", "rival_put", "merge"}
 )
-"""The rules that get such faults. The others end faults, or need to know all that are still to come."""
+"""The rules that get such faults. The others end faults, need to know all that are still to come, or make so many
+writes at once that the model could not follow all their unknown outcomes."""
 _THE_STORE: Final = Subject(("hammer2_cluster.",))
 _OF_DISK_READS: Final = (Point.HEADER_READ, Point.BLOCK_READ)
 _ANYWHERE: Final = {"error": Sort.SINGLE, "two errors": Sort.REPEATED, "errors": Sort.LASTING, "power": Sort.OUTAGE}
 _ON_A_NETWORK: Final = {"crash": Sort.OUTAGE, "cut": Sort.OUTAGE}
+_SORTS: Final = {**_ANYWHERE, **_ON_A_NETWORK, "flip": Sort.SINGLE}
 
 
 @contextmanager
@@ -39,11 +41,13 @@ def aimed_strikes(aim: Aim, system: System, rule: str, steps: list[Step]) -> Ite
     def on_point(node: int, point: Point) -> None:
         possible = dict(_ANYWHERE)
         if point in READS:
-            possible["flip"] = Sort.SINGLE
+            possible["flip"] = _SORTS["flip"]
         if node in system.site.served:
             possible |= _ON_A_NETWORK
         if system.history.damaged or system.history.restored:  # the store would not tolerate a further fault
             possible = {}
+        if any(_SORTS[str(arguments[-1])] is Sort.OUTAGE for _, arguments in steps):  # each adds unknown outcomes
+            possible = {strike: sort for strike, sort in possible.items() if sort is not Sort.OUTAGE}
         stack = readers.pop(node, None) if point in _OF_DISK_READS else None
         if strike := aim.choose(stack or _THE_STORE.stack(), f"{point}, in a {system.aims.activity}", possible):
             steps.append(("fault_at", (node, point.value, passes[node, point], strike)))
