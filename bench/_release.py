@@ -15,7 +15,14 @@ from pathlib import Path
 from bench import ROOT, Figure, not_compared
 from bench._process import Command, side_by_side
 
-COMMITS = {"0.2.0": "cda4b16", "0.6.0": "d5ebfae", "0.8.0": "60f7fa0", "0.9.0": "32d4cb0", "0.11.0": "ef6ff98", "0.12.0": "086ab12"}
+COMMITS = {
+    "0.2.0": "cda4b16",
+    "0.6.0": "d5ebfae",
+    "0.8.0": "60f7fa0",
+    "0.9.0": "32d4cb0",
+    "0.11.0": "ef6ff98",
+    "0.12.0": "086ab12",
+}
 BASELINE = "0.6.0"
 """It stays when a new version is released, so that small losses cannot add up unnoticed."""
 MOST_TIMES_BASELINE = 1.2

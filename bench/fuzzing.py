@@ -30,9 +30,22 @@ _ONLY_IN_THE_STORE: Final = ("a compaction moves a flipped block", "the list of 
 _READ_ONCE: Final = ("a block that decides something is read once", "a freed table is read once")
 """With these, one error does the work of two. They run apart, or the others would be easier to find."""
 _IN_THE_RELEASE: Final = {
-    _READ_ONCE[0]: (Edit("hammer2_cluster.storage.files.replicas:Replicas.rereading", "partial(read_twice, self.read)", "self.read"),),
-    _READ_ONCE[1]: (Edit("hammer2_cluster.storage.tree.flush:_table_below", "await _read(volume, entry) or await _read(volume, entry)", "await _read(volume, entry)"),),
-    **{name: _FIXES[name] for name in ("a mount trusts an unsynced header", "a resync takes a failed search for a removal")},
+    _READ_ONCE[0]: (
+        Edit(
+            "hammer2_cluster.storage.files.replicas:Replicas.rereading", "partial(read_twice, self.read)", "self.read"
+        ),
+    ),
+    _READ_ONCE[1]: (
+        Edit(
+            "hammer2_cluster.storage.tree.flush:_table_below",
+            "await _read(volume, entry) or await _read(volume, entry)",
+            "await _read(volume, entry)",
+        ),
+    ),
+    **{
+        name: _FIXES[name]
+        for name in ("a mount trusts an unsynced header", "a resync takes a failed search for a removal")
+    },
 }
 """The fixes that it has. It has all the other faults by itself."""
 
