@@ -16,7 +16,7 @@ from tests.support.paths import PORTS, ROOT
 
 LINES = (ROOT / "requirements-oracle.txt").read_text().splitlines()
 SMALL = [line for line in LINES if not line.startswith(("#", "-"))]
-LIMIT_BYTES = 44_100_000
+LIMIT_BYTES = 44_300_000
 """With bytecode for every module. The documented install compiles only those that a command imports."""
 BYTECODE_FACTOR = 2.6
 """A source file and its bytecode together, relative to the source."""

@@ -112,7 +112,6 @@ class SynchronizationThread:
             self.is_at_work = True
             drops = self._resync.reclaimer.drops
             departures = self._failures.departures
-            self._resync.unfit_write = None  # this attempt may fail before its copy
             try:
                 await self._synchronize()
                 self.trouble = ""
@@ -205,6 +204,7 @@ class SynchronizationThread:
     async def _synchronize(self) -> None:
         """Remount the node if necessary, and resync it. Raises as ``mount_again`` does, Interrupted, TooLate."""
         n = self._target
+        self._resync.unfit_write = None  # this attempt may fail before its copy
         if self._failures.is_mounted(n) and not is_out_of_sync(self._control, n):
             # The node is in sync apart from read errors (L1388-1393). Such nodes are repaired one at a time.
             if not self._failures.disconnected(n, Cause.READ, self._enough_without):

@@ -6,9 +6,7 @@ from typing import Any, Final, NamedTuple
 from hammer2_oracle.selfcheck.fuzz.examples import Step
 from hammer2_oracle.selfcheck.fuzz.player import Player, not_enabled, require_parameters, require_rule
 from hammer2_proofs.plain.disks.machine import FIRST_STEPS
-from hammer2_proofs.plain.disks.program import Program
 from hammer2_proofs.plain.disks.run import EVENTS, ON_PATHS, STORING
-from hammer2_proofs.plain.sequences import program
 
 _BEGIN: Final = "begin"
 
@@ -41,7 +39,7 @@ class DisksPlayer(Player):
             raise not_enabled(step)
         self.machine.take_as_given(step.rule, **step.arguments)
 
-    def program(self, steps: Sequence[Step]) -> str:
-        """See ``Player``."""
-        later = (program.Step(rule, **arguments) for rule, arguments in steps[1:])
-        return str(Program(self.machine.program.start, (*FIRST_STEPS, *later, program.Step("recover"))))
+    def calls(self, steps: Sequence[Step]) -> list[str]:
+        """See ``Player``. Each step checks itself."""
+        later = (f"take_as_given({rule!r}, {call['arguments']!r}, {call['faults']!r})" for rule, call in steps[1:])
+        return [str(steps[0]), *later]

@@ -40,7 +40,7 @@ def note_functions() -> None:
 
 def functions_of(machines: Collection[str]) -> dict[str, int]:
     """Return the functions that these machines are meant to test, each with its number of lines."""
-    functions = {}
+    functions: dict[str, int] = {}
     for package in sorted({package for name in machines for package in SUBJECTS.get(name, ())}):
         folder = Path(str(files(package)))
         for path in sorted(folder.rglob("*.py")):

@@ -37,7 +37,8 @@ def without_the_last_sync():
 @pytest.mark.slow
 def test_every_rule_is_drawn_with_all_its_arguments():
     rules = {name for name in dir(System) if not name.startswith("_")} - {"finish", "close"}
-    assert rules == {*RULES} == {rule for seed in range(900) for rule, _ in drawn(seed).steps}
+    only_aimed = {"fault_at"}  # fuzz adds it to the drawn steps
+    assert rules == {*RULES} == {rule for seed in range(900) for rule, _ in drawn(seed).steps} | only_aimed
     for rule, arguments in RULES.items():
         assert [*inspect.signature(getattr(System, rule)).parameters][1:] == [*arguments]
 

@@ -206,7 +206,7 @@ def episodes_for(seen: Observation, features: frozenset[Feature]) -> list[Episod
         if {Feature.BALLAST, Feature.ENTRIES} <= features:
             episodes += [_copy_without_space] * 6
     if len(seen.masters) > majority_of(len(seen.masters)):
-        episodes += [_lost_commit, _lost_commit, _errors_in_a_transaction]
+        episodes += [_lost_commit, _errors_in_a_transaction] * 2
     if seen.soft_masters:
         episodes += [_soft_writes] * 8
     return episodes

@@ -149,7 +149,7 @@ class FailingDisk(Disk):
         how = self._fault_at(moment)
         if how == CRASH:
             self.lose_power()
-        elif how in Strike:
+        elif how is not None and how in Strike:
             self._strikers.append(Striker(Strike(how), after=0))
             self._strikers[-1].start({})
         self._require_power()
