@@ -177,7 +177,7 @@ def _soft_writes(look: Callable[[], Observation], dice: Random) -> Iterator[Wish
     yield _wish("merge", node=node, halfway=False)
 
 
-def _errors_in_a_transaction(look: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
+def errors_in_a_transaction(look: Callable[[], Observation], dice: Random) -> Iterator[Wish]:
     """The first reads of the focus fail in turn. Its worker is paused, or it would hide the error by an eviction."""
     seen = look()
     in_sync = seen.nodes_in(NodeState.IN_SYNC)
@@ -206,7 +206,7 @@ def episodes_for(seen: Observation, features: frozenset[Feature]) -> list[Episod
         if {Feature.BALLAST, Feature.ENTRIES} <= features:
             episodes += [_copy_without_space] * 6
     if len(seen.masters) > majority_of(len(seen.masters)):
-        episodes += [_lost_commit, _errors_in_a_transaction] * 2
+        episodes += [_lost_commit, _lost_commit, errors_in_a_transaction]
     if seen.soft_masters:
         episodes += [_soft_writes] * 8
     return episodes
