@@ -219,15 +219,17 @@ def _reach(tally: Tally, *, lists_gaps: bool) -> Iterator[str]:
     ]
     if shares:
         yield f"fuzz: share of the places that have had a fault: {', '.join(shares)}"
+    if lists_gaps:
+        yield from reach.gaps_in_places(tally.places)
     functions = reach.functions_of(campaign.runs)
     not_entered = {name: lines for name, lines in functions.items() if name not in tally.entered}
     campaign.functions, campaign.functions_not_entered = len(functions), len(not_entered)
     if functions:
         hint = "" if lists_gaps else "; --verbose lists the largest gaps"
         count = f"{len(not_entered):,} of {len(functions):,}"
-        yield f"fuzz: functions of the implementation that no run has entered: {count}{hint}"
+        yield f"fuzz: functions that no run has entered, in the packages that these machines test: {count}{hint}"
     if lists_gaps:
-        yield from reach.largest_gaps(tally.places, not_entered)
+        yield from reach.gaps_in_functions(not_entered)
 
 
 def _summary(campaign: Campaign) -> Iterator[str]:

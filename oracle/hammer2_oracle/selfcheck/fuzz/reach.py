@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterator, Mapping
 from functools import cache
 from importlib.resources import files
 from pathlib import Path
+from textwrap import shorten
 from types import CodeType
 from typing import Final
 
@@ -15,6 +16,7 @@ from hammer2_oracle.selfcheck.fuzz.registry import SUBJECTS
 from hammer2_proofs.support.aiming import Places, function_of
 
 LARGEST_GAPS: Final = 10
+_MOST_CHARACTERS_OF_NAMES: Final = 100
 ENTERED: Final[set[str]] = set()
 """The functions of the implementation that this process has entered, each as ``module:name``."""
 _PACKAGES: Final = ("hammer2_cluster.", "hammer2_plain.")
@@ -62,15 +64,19 @@ def _does_nothing(statement: ast.stmt) -> bool:
     return isinstance(statement, ast.Expr) and isinstance(statement.value, ast.Constant)
 
 
-def largest_gaps(places: Mapping[str, Places], not_entered: Mapping[str, int]) -> Iterator[str]:
-    """Yield the functions with the most places without a fault, and the modules with the most lines not entered."""
+def gaps_in_places(places: Mapping[str, Places]) -> Iterator[str]:
+    """Yield the functions with the most places that have had no fault."""
     for name, table in places.items():
         gaps = Counter(function_of(place) for place, history in table.items() if not history.faults)
         for function, number in gaps.most_common(LARGEST_GAPS):
             yield f"  {name}: no fault at {number} of the places in {function}"
+
+
+def gaps_in_functions(not_entered: Mapping[str, int]) -> Iterator[str]:
+    """Yield the modules with the most lines in functions that no run has entered."""
     lines = Counter[str]()
     for function, number in not_entered.items():
         lines[function.partition(":")[0]] += number
     for module, number in lines.most_common(LARGEST_GAPS):
         names = [function.partition(":")[2] for function in not_entered if function.startswith(f"{module}:")]
-        yield f"  not entered, {number} lines of {module}: {', '.join(names)}"
+        yield f"  {module}: {number} lines in {shorten(', '.join(names), _MOST_CHARACTERS_OF_NAMES)}"

@@ -69,7 +69,8 @@ def test_a_job_gets_more_places_than_fit_into_one_argument():
 
 def test_the_gaps_name_only_what_was_not_reached():
     places = {"disks": {"hit 1 (x)": History({"x"}), "missed 2 (x)": History(), "missed 3 (x)": History()}}
-    of_places, of_functions = reach.largest_gaps(places, {"module:first": 3, "module:second": 4})
+    [of_places] = reach.gaps_in_places(places)
+    [of_functions] = reach.gaps_in_functions({"module:first": 3, "module:second": 4})
     assert ("2" in of_places, "missed" in of_places, "hit" in of_places) == (True, True, False)
     assert all(word in of_functions for word in ("7", "module", "first", "second"))
 

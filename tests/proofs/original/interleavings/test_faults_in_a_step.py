@@ -90,7 +90,7 @@ def test_only_a_bad_sector_with_other_copies_outlasts_the_repair(masters, stays)
 )
 def test_an_impossible_fault_is_refused(fault):
     machine = started()
-    with closing(machine.cluster), pytest.raises(ValueError, match="cannot have"):
+    with closing(machine.cluster), pytest.raises(ValueError, match="must be"):
         machine.fault(*fault)
 
 

@@ -143,7 +143,9 @@ class Follower:
         before = self.run.state.masters[master]
         require(promised >= before.promised, f"a promise never falls, but epoch {before.promised} became {promised}")
         is_unchanged = content == self._contents.setdefault(tid, content)
-        if not is_unchanged and tid == before.disk.tid and has_given_up_version(image):
+        if not is_unchanged and has_given_up_version(image):
+            if tid != before.disk.tid:  # it has stored that version unseen, and no mount has succeeded since
+                self.run.follow(Flushed(master, tid, self._first_tids[self._contents[tid]], frozenset()))
             state = self.run.state  # to the protocol the master keeps its version, so no majority may ever choose that
             newer = {number for number, other in enumerate(state.masters) if other.disk.tid > tid}
             require(is_majority(state, newer), f"version {shown(tid)} is given up, but too few have a newer one")
