@@ -134,3 +134,44 @@ def test_a_lost_edit_of_a_data_block_is_found(bug):
     check()
     with bug.injected(), pytest.raises(Mismatch, match=bug.shows):
         check()
+
+
+LEGAL_RUNS = {
+    "a scan needs a master at which a repair waits": """
+start(Bounds(soft_masters=1, extras=("entries",)))
+fault(1, "read", 2, "fails for good")
+lock_directory(1, shared=True)
+resync(1)
+lock_directory(0, shared=True)
+""",
+    "a master gives up a version with which it was never mounted": """
+start(Bounds(clients=1, extras=("restart",)))
+lock(0)
+fail(0, during="confirmation")
+unlock(0)
+restart()
+fault(0, "read", 4, "fails for good")
+reconnect(0)
+resync(0)
+""",
+    "a read-only lock passes over a slave with an error": """
+start(Bounds(slaves=1, clients=1, extras=("entries", "read_only")))
+lock_directory(0)
+create(0, entries=9)
+unlock(0)
+resync(3)
+fault(3, "read", 2, "fails once")
+lock_read_only(0)
+""",
+    "a master with a planned crash crashes earlier in a merge": """
+start(Bounds(masters=1, soft_masters=1, clients=1))
+fail(0, during="write")
+fault(0, "write", 1, "crashes")
+merge(0, 1)
+""",
+}
+
+
+@pytest.mark.parametrize("program", LEGAL_RUNS.values(), ids=list(LEGAL_RUNS))
+def test_a_legal_run_raises_no_alarm(program):
+    run(program)

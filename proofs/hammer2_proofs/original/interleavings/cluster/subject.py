@@ -261,7 +261,12 @@ class ReferenceSubject:
         request = self._requests[client]
         try:
             yield request.lock
-        except REFUSALS:
+        except REFUSALS as refusal:
+            if isinstance(refusal, WouldBlockError) and self._seen.faulted & {
+                *self._seen.nodes_in(NodeState.RESYNCING)
+            }:
+                # The call needs a master at which the repair of another waits for a lock, and it cannot wait.
+                request.able_masters -= {number for number, node in enumerate(self._seen.nodes) if node.may_lag}
             request.last_reply = Reply.REFUSED
             request.lock.rollback()
 
