@@ -442,6 +442,7 @@ def a_late_node_gets_an_edit_only_by_modsync(element: str, is_synced: bool, form
             if is_synced:
                 directory.call(op.modsync, edited)
         expect(cluster.nodes[0].state, NodeState.IN_SYNC if is_synced else NodeState.OUT_OF_SYNC)
+        expect(cluster.text(0), NEW if is_synced else OLD)
         heal(cluster)
         _expect_the_edit(cluster)
 
