@@ -81,7 +81,7 @@ class Subject(NamedTuple):
 
     def stack(self) -> str:
         """Return a name for the present stack."""
-        return _stack_name(_calls_above(sys._getframe(1), self))  # noqa: SLF001 - it is documented
+        return _stack_name(_calls_above(sys._getframe(1), self))  # noqa: SLF001 - only frames show the callers
 
 
 class Aim:

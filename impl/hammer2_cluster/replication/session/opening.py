@@ -42,8 +42,7 @@ class Opener:
         self._full: Final[set[int]] = set()
         """The nodes that have had no space for this session's stamp."""
         self._attempts: Final = Counter[int]()
-        self._failing: Final[set[int]] = set()
-        """The nodes that have used up their attempts at that stamp."""
+        """How often each node has been asked for that stamp."""
         self._evicted: Final[set[int]] = set()
         """The nodes that this election has disconnected, because they could not promise."""
 
@@ -175,7 +174,6 @@ class Opener:
         )
         self._full.clear()
         self._attempts.clear()
-        self._failing.clear()
         with on.at_most(context.recovery_ticks):
             while True:
                 with on.at_most(on.spare(context.grace)):
@@ -198,7 +196,6 @@ class Opener:
             return
         self._attempts[node] += 1
         if self._attempts[node] > RESTAMP_ATTEMPTS:
-            self._failing.add(node)
             return
         chain = context.root_on(node)
         async with chain.volume.settling(), to_be_flushed(chain):  # excludes any change in progress
@@ -218,15 +215,18 @@ class Opener:
             self._full.add(node)
 
     def _is_decided(self) -> bool:
-        is_hopeless = not self._is_a_majority_left_without(self._full | self._failing)
+        is_hopeless = not self._is_a_majority_left_without(self._hopeless_nodes())
         return self._context.may(Action.READY) or self._context.may(Action.GIVE_UP) or is_hopeless
+
+    def _hopeless_nodes(self) -> set[int]:
+        return self._full | {node for node, attempts in self._attempts.items() if attempts > RESTAMP_ATTEMPTS}
 
     def _is_a_majority_left_without(self, nodes: Collection[int]) -> bool:
         setup = self._context.control.setup
         return sum(node not in nodes for node in range(setup.masters)) >= majority(setup)
 
     def _may_restamp(self, node: int) -> bool:
-        return node not in self._full | self._failing and self._context.may(Action.RESTAMP, node)
+        return node not in self._hopeless_nodes() and self._context.may(Action.RESTAMP, node)
 
     def _can_restamp_a_node(self) -> bool:
         idle = [node for node, item in enumerate(self._context.root.array) if item.chain is not None and not item.owes]

@@ -29,7 +29,7 @@ def note_functions() -> None:
     """Fill ``ENTERED`` from now on. Only the first call of each function costs anything."""
 
     def note(code: CodeType, _offset: int) -> object:
-        module = str(sys._getframe(1).f_globals.get("__name__"))  # noqa: SLF001 - it is documented
+        module = str(sys._getframe(1).f_globals.get("__name__"))  # noqa: SLF001 - a callback gets no frame
         if module.startswith(_PACKAGES):
             ENTERED.add(f"{module}:{code.co_qualname}")
         return sys.monitoring.DISABLE

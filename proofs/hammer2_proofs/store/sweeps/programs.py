@@ -286,7 +286,7 @@ class OnStore(NamedTuple):
         striker.stop()
         if striker.has_bad_sector and self._has_other_copy(run, striker):
             run.heal(may_replace=True)
-        striker.mend()
+        striker.repair_sector()
         run.heal()
         for node in range(run.last + 1):
             run.require_on(node)

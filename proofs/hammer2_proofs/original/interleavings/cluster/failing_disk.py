@@ -113,7 +113,7 @@ class FailingDisk(Disk):
     def repair_sectors(self) -> None:
         """Let all blocks be readable again."""
         for striker in self._strikers:
-            striker.mend()
+            striker.repair_sector()
 
     def settle(self) -> None:
         """Store the cache, and decide about a header that is not confirmed, as a mount without a fault does."""

@@ -69,7 +69,7 @@ class Striker:
         """End all faults, except for a bad sector."""
         self._is_counting = False
 
-    def mend(self) -> None:
+    def repair_sector(self) -> None:
         """Let a bad sector be readable again. Nothing may have been concluded from its errors."""
         self.has_bad_sector = False
 
@@ -125,7 +125,7 @@ async def failing_write(
     await write(offset, data)
     for striker in strikers:
         if striker.struck and striker.struck.node == node and offset <= striker.struck.offset < offset + len(data):
-            striker.mend()
+            striker.repair_sector()
 
 
 async def failing_sync(strikers: Sequence[Striker], node: int, sync: Callable[[], Awaitable[None]]) -> None:

@@ -247,7 +247,7 @@ class OnReference(NamedTuple):
             striker.stop()
             if striker.has_bad_sector and self._has_other_copy(run, striker):
                 run.heal()
-            striker.mend()
+            striker.repair_sector()
             run.heal()
             _require_whole_disks(run)
 

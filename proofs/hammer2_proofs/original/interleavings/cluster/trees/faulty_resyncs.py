@@ -30,7 +30,7 @@ class FaultyResync(NamedTuple):
             striker.start({self.node: disks_of(run.cluster)[self.node]})
             _catch_up(run, ABSENT)
             striker.stop()
-            striker.mend()
+            striker.repair_sector()
             for node in 2 * MASTERS:
                 _catch_up(run, node)
             run.require_health()
