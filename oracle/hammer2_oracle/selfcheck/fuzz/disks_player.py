@@ -7,6 +7,7 @@ from hammer2_oracle.selfcheck.fuzz.examples import Step
 from hammer2_oracle.selfcheck.fuzz.player import Player, not_enabled, require_parameters, require_rule
 from hammer2_proofs.plain.disks.machine import FIRST_STEPS
 from hammer2_proofs.plain.disks.run import EVENTS, ON_PATHS, STORING
+from hammer2_proofs.plain.sequences import program
 
 _BEGIN: Final = "begin"
 
@@ -37,9 +38,10 @@ class DisksPlayer(Player):
         require_parameters(step, _Call._fields)
         if not self.machine.rule_calls:
             raise not_enabled(step)
-        self.machine.take_as_given(step.rule, **step.arguments)
+        call = _Call(**step.arguments)
+        self.machine.take(step.rule, *call.arguments, faults=call.faults, is_aimed=False)
 
     def calls(self, steps: Sequence[Step]) -> list[str]:
         """See ``Player``. Each step checks itself."""
-        later = (f"take_as_given({rule!r}, {call['arguments']!r}, {call['faults']!r})" for rule, call in steps[1:])
+        later = (str(program.Step(rule, **call)).removeprefix("run.") for rule, call in steps[1:])
         return [str(steps[0]), *later]

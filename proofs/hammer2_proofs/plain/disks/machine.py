@@ -67,31 +67,21 @@ class DisksMachine(RuleBasedStateMachine):
         self.program = Program((roles, *disks, seed), ())
         self.run = self.program.begin()
         for name, arguments, _ in FIRST_STEPS:
-            self.take_as_given(name, arguments, ())
+            self.take(name, *arguments, is_aimed=False)
 
-    def take_as_given(self, name: str, arguments: tuple[Any, ...], faults: Plan) -> None:
-        """Take a step, and add it to the program."""
-        self._note(Step(name, arguments, faults))
-        self.run.take(name, *arguments, faults=faults)
-
-    def take(self, name: str, *arguments: Any, faults: Plan = ()) -> None:
-        """The same, but a step without faults may get aimed ones."""
-        if self.aim is None or faults:
-            self.take_as_given(name, arguments, faults)
-            return
-        aimed = AimedMishaps(self.aim, self.run.cluster, name)
+    def take(self, name: str, *arguments: Any, faults: Plan = (), is_aimed: bool = True) -> None:
+        """Take a step, and add it to the program. With an ``aim``, a step without faults may get aimed ones."""
+        aimed = AimedMishaps(self.aim, self.run.cluster, name) if self.aim and is_aimed and not faults else None
         try:
-            self.run.take(name, *arguments, ask=aimed.ask)
+            self.run.take(name, *arguments, faults=faults, ask=aimed.ask if aimed else None)
         finally:
-            self._note(Step(name, arguments, tuple(aimed.faults)))
-
-    def _note(self, step: Step) -> None:
-        self.program = self.program._replace(steps=(*self.program.steps, step))
+            step = Step(name, arguments, tuple(aimed.faults) if aimed else faults)
+            self.program = self.program._replace(steps=(*self.program.steps, step))
 
     def teardown(self) -> None:
         """The faults stop."""
         if hasattr(self, "run") and own_exception(self) is None:
-            self.take_as_given("recover", (), ())
+            self.take("recover", is_aimed=False)
 
     def node(self, pick: int) -> int:
         """Return a slot."""

@@ -14,7 +14,6 @@ from hammer2_proofs.plain.sequences.machine import FileMachine, PlainMachine
 from hammer2_proofs.plain.sequences.program import (
     ROLES,
     STEP_SECONDS,
-    Plan,
     broken_by,
     without_the_contracts_of_the_vote,
 )
@@ -97,9 +96,9 @@ def draw_runs(
             super().teardown()
             count()
 
-        def take(self, name: str, *arguments: object, faults: Plan = ()) -> None:
+        def take(self, name: str, *arguments: object, **options: object) -> None:
             try:
-                super().take(name, *arguments, faults=faults)
+                super().take(name, *arguments, **options)
             except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
                 raise _Failed(broken_by(self.program, error)) from None
 
