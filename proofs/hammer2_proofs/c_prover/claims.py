@@ -16,7 +16,7 @@ from hammer2_proofs.c_prover.hypotheses import HYPOTHESES, OF_SEVERAL_NODES
 from hammer2_proofs.c_prover.prelude import DEBUG, DEBUG_PANIC_BIT
 from hammer2_proofs.engines.smt.values import Bits, Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.original.decision.inputs import any_configuration
-from hammer2_proofs.original.decision.property_proofs import cases
+from hammer2_proofs.original.decision.questions import cases
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES as VOTE_PROPERTIES
 from hammer2_proofs.upstream.vote.obligations import any_call
 from hammer2_spec.original.decision.configuration import Outcome, Verdict

@@ -17,6 +17,7 @@ from hammer2_proofs.engines.interpreter.circuit import GaveUp, Undecided, scope
 from hammer2_proofs.engines.interpreter.limits import Refused
 from hammer2_proofs.engines.interpreter.visits import Statement
 from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.plain.comparison import WITH_THE_REFERENCE
 from hammer2_proofs.plain.confirming import Group, findings_for
 from hammer2_proofs.plain.copies import require_functions
 from hammer2_proofs.plain.finding import Finding, Verdict
@@ -101,7 +102,7 @@ class Proof:
         with self._port.imported(), scope():
             goals: list[Goal] = []
             try:
-                for goal in votes.goals(self._port, self._original, slots):
+                for goal in votes.goals(self._port, self._original, slots, WITH_THE_REFERENCE):
                     announce(f"{goal.function}: {goal.theorem}, up to {slots} slots")
                     self.answers.append(answer := self._answer(goal, slots))
                     if answer.status is not Status.PROVED:

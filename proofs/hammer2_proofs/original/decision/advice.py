@@ -12,6 +12,7 @@ from typing import Any
 
 import z3
 
+from hammer2_cluster.original import resolve
 from hammer2_proofs.engines.smt.obligations import NotReproduced
 from hammer2_proofs.engines.smt.regressions import witness
 from hammer2_proofs.original.decision import stored_matrix
@@ -19,7 +20,7 @@ from hammer2_proofs.original.decision.counting import formula
 from hammer2_proofs.original.decision.examples import Example, drawn, judge
 from hammer2_proofs.original.decision.inputs import any_semantics
 from hammer2_proofs.original.decision.matrix import with_repairs
-from hammer2_proofs.original.decision.property_proofs import Question, cases, question
+from hammer2_proofs.original.decision.questions import Question, cases, question
 from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
 from hammer2_spec.original.decision.properties import PROPERTIES, PairProperty
 from hammer2_spec.original.semantics import Semantics
@@ -37,7 +38,7 @@ def violated(instance: Instance, switches: Switches) -> set[str]:
 @cache
 def _failure(index: int, slots: int, case: int) -> tuple[Question, z3.BoolRef]:
     """Lift the condition that a property fails, once for all sets of repairs."""
-    asked = question(PROPERTIES[index], any_semantics(), slots, case)
+    asked = question(PROPERTIES[index], any_semantics(), slots, case, resolve.resolve)
     return asked, z3.And(*map(formula, asked.given), z3.Not(formula(asked.holds)))
 
 

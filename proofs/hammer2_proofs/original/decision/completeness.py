@@ -11,11 +11,11 @@ from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import Obligation, Read, Wanted, anything
 from hammer2_proofs.engines.smt.values import Optional, Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.original.decision.counting import Counts, implies
-from hammer2_proofs.original.decision.examples import told
 from hammer2_proofs.original.decision.inputs import any_configuration, any_verdict
 from hammer2_proofs.support.words import counted
 from hammer2_spec.original.decision import resolve as specification
 from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.original.decision.notation import verdict_lines
 from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, Property
 from hammer2_spec.vocabulary import MAXCLUSTER
 
@@ -41,7 +41,7 @@ def obligations(
 
         def reproduce(read: Read, shown: Sequence[Any] = (inputs.configuration, one, other)) -> str:
             configuration, *verdicts = (cast("Any", read(value)) for value in shown)
-            return "\n".join(told(Configuration(*configuration), [Verdict(*fields) for fields in verdicts]))
+            return "\n".join(verdict_lines(Configuration(*configuration), [Verdict(*fields) for fields in verdicts]))
 
         yield Obligation(name, known, same(inputs.configuration, one, other), reproduce)
 

@@ -11,8 +11,11 @@ from typing import NamedTuple
 
 from hammer2_cluster.core.program import pasted
 from hammer2_cluster.original import resolve
-from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
-from hammer2_spec.original.decision.notation import arguments, draw, format_flags, format_focus, format_nmasters
+from hammer2_spec.original.decision.configuration import Configuration, Verdict
+from hammer2_spec.original.decision.notation import (
+    arguments,
+    verdict_lines,
+)
 from hammer2_spec.original.decision.properties import AnyProperty, Property
 from hammer2_spec.original.semantics import Semantics, describe
 
@@ -70,18 +73,6 @@ def drawn(prop: AnyProperty, example: Example, semantics: Semantics) -> Iterator
         yield from _drawn(evaluation.second, evaluation.then, semantics)
 
 
-def told(configuration: Configuration, verdicts: Sequence[Verdict]) -> Iterator[str]:
-    """Yield lines that show a configuration and each verdict on it."""
-    foci = {f"focus {n}": verdict.focus for n, verdict in enumerate(verdicts, 1)}
-    after = {"focus after": verdicts[0].focus} if len(verdicts) == 1 else foci
-    yield from draw(configuration.slots, {"focus before": configuration.prior, **after})
-    for verdict in verdicts:
-        yield (
-            f"{format_nmasters(configuration.pfs_nmasters)}: {Outcome(verdict.outcome).text}, "
-            f"focus {format_focus(verdict.focus)}, error {verdict.error}, flags {format_flags(verdict.flags)}"
-        )
-
-
 def _drawn(configuration: Configuration, verdict: Verdict, semantics: Semantics) -> Iterator[str]:
-    yield from told(configuration, [verdict])
+    yield from verdict_lines(configuration, [verdict])
     yield f"$ {pasted('resolve', '--semantics', describe(semantics), *arguments(configuration))}"

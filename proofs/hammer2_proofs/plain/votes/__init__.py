@@ -1,1 +1,1 @@
-"""The proof of the votes and the marks. Read ``goals`` and then ``reference``; the other modules can wait."""
+"""The proof of the votes and the marks. Read ``goals`` and then ``theorems``; the other modules can wait."""

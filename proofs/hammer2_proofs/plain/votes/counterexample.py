@@ -9,7 +9,7 @@ from typing import Any, NamedTuple, NoReturn
 from hammer2_proofs.engines.interpreter.circuit import Undecided
 from hammer2_proofs.plain.folder import Port, preconditions_of
 from hammer2_proofs.plain.votes import drawing
-from hammer2_proofs.plain.votes.reference import Equal
+from hammer2_proofs.plain.votes.theorems import Equal
 
 Function = Callable[..., Any]
 Values = Callable[[], dict[str, Any]]

@@ -4,21 +4,20 @@ From the text that runs, z3 shows for all valid arguments that
 
     theorem(arguments, function(arguments)) is true, and neither call raises an exception
 
-The theorems are the function's own icontract decorators, and those of ``reference``, which say that it equals the
-reference. A precondition is proved too, and not assumed, so it can hide no input. ``prover`` has the mechanics.
+The theorems are the function's own icontract decorators, those of ``theorems``, and those of a ``Comparison``.
+A precondition is proved too, and not assumed, so it can hide no input. ``prover`` has the mechanics.
 """
 
 import inspect
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
-from hammer2_cluster.original.votes import DECIDING_ALONE
 from hammer2_proofs.engines.interpreter.circuit import solve
 from hammer2_proofs.plain.folder import Port
 from hammer2_proofs.plain.goal import Goal
-from hammer2_proofs.plain.votes import lemmas, reference
-from hammer2_proofs.plain.votes.counterexample import Subject
+from hammer2_proofs.plain.votes import lemmas, theorems
+from hammer2_proofs.plain.votes.counterexample import Function, Subject
 from hammer2_proofs.plain.votes.prover import SIMPLE_SECONDS, Prover
 from hammer2_proofs.plain.votes.sizes import a_law_is_broken
 
@@ -42,50 +41,64 @@ NOTE_DAMAGE: Final = Subject("marks.note_damage", ("cluster", "slot", "written")
 COPY_INODE: Final = Subject("writes.copy_inode", ("edited", "own"), ("own",))
 
 
-def goals(port: Port, original: Port, slots: int) -> Iterator[Goal]:
+class Comparison(NamedTuple):
+    """Further theorems, which compare the port with other code. They need the lemmas of the goals before them."""
+
+    theorems: Mapping[Subject, Function]
+    equals: Mapping[Function, Function]
+    """For a function of that code, one that is proved elsewhere to equal it. z3 reads the second in its place."""
+
+    def goals(self, prover: Prover, subject: Subject) -> Iterator[Goal]:
+        """Yield the goal on a function, if there is one."""
+        if subject in self.theorems:
+            yield prover.theorem(subject, self.theorems[subject])
+
+
+def goals(port: Port, original: Port, slots: int, comparison: Comparison) -> Iterator[Goal]:
     """Yield the goals for up to so many slots. Each may use the earlier ones of its prover, so stop at a failure."""
     if solve([a_law_is_broken()], SIMPLE_SECONDS):
         raise AssertionError("the laws of the sizes of sets are false")
-    new_prover = partial(Prover, port, original, slots)
+    new_prover = partial(Prover, port, original, comparison.equals, slots)
 
-    yield new_prover("child").theorem(OWNER_OF, reference.the_owner_is_found)  # the other goals rest on this one
+    yield new_prover("child").theorem(OWNER_OF, theorems.the_owner_is_found)  # the other goals rest on this one
 
-    vote = new_prover("cluster", "preferred", "focused", "access", "any_verdict", valid=reference.is_valid_vote)
+    vote = new_prover("cluster", "preferred", "focused", "access", "any_verdict", valid=theorems.is_valid_vote)
     yield from vote.preconditions(DECIDE)
     for lemma in lemmas.ON_THE_QUORUM:
         yield vote.theorem(TRUSTED, lemma)
     yield from vote.postconditions(DECIDE)  # such as a_master_is_the_focus_only_with_a_majority
-    yield vote.theorem(TRUSTED, reference.the_trusted_members_are_those_of_the_reference)
-    for role in DECIDING_ALONE:
+    yield from comparison.goals(vote, TRUSTED)
+    for role in lemmas.DECIDING_ALONE:
         yield vote.theorem(DECIDE, lemmas.the_ranking_is_as_specified, preferred=None, role=role)
-    yield vote.theorem(DECIDE, reference.the_verdict_equals_the_specification, preferred=None)
-    yield vote.theorem(DECIDE, reference.a_preferred_slot_wins_as_in_the_reference)
-    yield vote.theorem(RESOLVE, reference.the_verdict_is_stored)
-    if inspect.signature(port.function(RESOLVE.name)).parameters["preferred"].default is not None:
-        yield vote.theorem(RESOLVE._replace(arguments=("cluster",)), reference.the_verdict_is_stored, preferred=None)
-    yield vote.theorem(USABLE, reference.the_usable_members_are_those_of_the_reference)
-    yield vote.theorem(REFUSE, reference.a_refusal_ends_the_access)
-    yield vote.theorem(HEED_MARKS, reference.a_mark_causes_a_new_vote)
+    yield vote.theorem(DECIDE, theorems.the_verdict_equals_the_specification, preferred=None)
+    yield from comparison.goals(vote, DECIDE)
+    yield from comparison.goals(vote, RESOLVE)
+    default = inspect.signature(port.function(RESOLVE.name)).parameters["preferred"].default
+    if default is not None and RESOLVE in comparison.theorems:
+        yield vote.theorem(RESOLVE._replace(arguments=("cluster",)), comparison.theorems[RESOLVE], preferred=None)
+    yield from comparison.goals(vote, USABLE)
+    yield vote.theorem(REFUSE, theorems.a_refusal_ends_the_access)
+    yield from comparison.goals(vote, HEED_MARKS)
     yield from vote.strength(DECIDE, "any_verdict")
 
-    yield new_prover("chain", "other").theorem(IDENTITY_OF, reference.answers_tell_elements_apart)
+    yield new_prover("chain", "other").theorem(IDENTITY_OF, theorems.answers_tell_elements_apart)
 
-    search = new_prover("cluster", "voters", "answers", "any_slots", valid=reference.is_valid_search)
+    search = new_prover("cluster", "voters", "answers", "any_slots", valid=theorems.is_valid_search)
     yield from search.preconditions(WINNERS)
     yield from search.postconditions(WINNERS)
-    yield search.theorem(WINNERS, reference.the_winners_are_those_of_the_reference)
+    yield from comparison.goals(search, WINNERS)
     yield from search.strength(WINNERS, "any_slots")
 
-    marks = new_prover("pfs", "pmp", "took", "touched", "old", "new", "any_slots", valid=reference.is_valid_write)
+    marks = new_prover("pfs", "pmp", "took", "touched", "old", "new", "any_slots", valid=theorems.is_valid_write)
     yield from marks.preconditions(NEW_MARKS)
     yield from marks.postconditions(NEW_MARKS)
-    yield marks.theorem(NEW_MARKS, reference.the_new_marks_are_those_of_the_reference)
-    yield marks.theorem(NEW_MARKS, reference.the_unmarked_nodes_stay_alike)
-    yield marks.theorem(NOTE_WRITE, reference.the_new_marks_are_added)
+    yield from comparison.goals(marks, NEW_MARKS)
+    yield marks.theorem(NEW_MARKS, theorems.the_unmarked_nodes_stay_alike)
+    yield from comparison.goals(marks, NOTE_WRITE)
     yield from marks.strength(NEW_MARKS, "any_slots")
 
-    damage = new_prover("cluster", "slot", "written", "chains", valid=reference.is_valid_damage)
-    yield damage.theorem(NOTE_DAMAGE, reference.a_damaged_super_root_is_flagged)
-    yield damage.theorem(NOTE_DAMAGE, reference.no_other_chain_is_flagged)
+    damage = new_prover("cluster", "slot", "written", "chains", valid=theorems.is_valid_damage)
+    yield damage.theorem(NOTE_DAMAGE, theorems.a_damaged_super_root_is_flagged)
+    yield damage.theorem(NOTE_DAMAGE, theorems.no_other_chain_is_flagged)
 
-    yield new_prover("edited", "own").theorem(COPY_INODE, reference.the_inode_is_copied)
+    yield new_prover("edited", "own").theorem(COPY_INODE, theorems.the_inode_is_copied)

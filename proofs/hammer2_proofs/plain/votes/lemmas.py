@@ -1,12 +1,14 @@
-"""Lemmas for the theorems of ``reference``, without which z3 is slow. They are proved in the same way."""
+"""Lemmas for ``theorems``, without which z3 is slow. They are proved in the same way."""
 
 from typing import Any
 
-from hammer2_cluster.original.votes import DECIDING_ALONE
-from hammer2_proofs.plain.votes.reference import Equal, as_view, specified
+from hammer2_proofs.plain.votes.theorems import Equal, as_view, specified
 from hammer2_spec.original.decision.resolve import members, quorum, votes_at, votes_needed
 from hammer2_spec.original.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
+
+DECIDING_ALONE = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
+"""The roles that need no quorum, in the order in which the specification prefers them."""
 
 
 def with_a_majority(cluster: Any) -> set[int]:

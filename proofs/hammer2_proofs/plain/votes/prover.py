@@ -2,15 +2,13 @@
 
 import inspect
 import operator
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-import hammer2_cluster.original.resolve
-import hammer2_spec.original.decision.resolve
 from hammer2_proofs.engines.interpreter.circuit import (
     FALSE,
     TRUE,
@@ -29,7 +27,7 @@ from hammer2_proofs.engines.interpreter.visits import Statement, Visits, reached
 from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN
 from hammer2_proofs.plain.folder import Port, postconditions_of, preconditions_of
 from hammer2_proofs.plain.goal import Goal, Kind
-from hammer2_proofs.plain.votes import reference
+from hammer2_proofs.plain.votes import theorems
 from hammer2_proofs.plain.votes.arguments import Arguments
 from hammer2_proofs.plain.votes.counterexample import Function, Replay, Subject, is_equation
 from hammer2_proofs.plain.votes.interpreter import VoteInterpreter
@@ -65,11 +63,21 @@ class Outcome(NamedTuple):
         return found
 
 
+def _call_instead(function: Function, interpreter: VoteInterpreter, *arguments: Value) -> Value:
+    return interpreter.call(function, *arguments)
+
+
 class Prover:
     """A sequence of goals about the same symbolic arguments, which ``valid`` accepts."""
 
     def __init__(
-        self, port: Port, original: Port, slots: int, *names: str, valid: Function = reference.is_any_call
+        self,
+        port: Port,
+        original: Port,
+        equals: Mapping[Function, Function],
+        slots: int,
+        *names: str,
+        valid: Function = theorems.is_any_call,
     ) -> None:
         self._port, self._original = port, original
         self._new_arguments = partial(Arguments, port, slots, names)
@@ -80,11 +88,11 @@ class Prover:
         """Those of the calls. A contract is also run on results that no call returns."""
         self._of_the_lemma: tuple[Visits, list[Condition]] = [], []
 
-        # The step `proofs` shows that the reference counts the votes as its specification does.
-        specified = hammer2_spec.original.decision.resolve.quorum
-        stubs: dict[Function, Function] = {hammer2_cluster.original.resolve.quorum: lambda i, *x: i.call(specified, *x)}
+        stubs: dict[Function, Function] = {
+            function: partial(_call_instead, equal) for function, equal in equals.items()
+        }
         if hides_parents := "child" not in names:
-            owners = [reference.owner, *(each.function("structures.owner_of") for each in (port, original))]
+            owners = [theorems.owner, *(each.function("structures.owner_of") for each in (port, original))]
             stubs |= dict.fromkeys(owners, VoteInterpreter.owner)
         self._interpreter = VoteInterpreter(port, stubs, hides_parents=hides_parents)
         if "cluster" in names:

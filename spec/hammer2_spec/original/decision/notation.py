@@ -4,10 +4,10 @@ A slot is ``-`` if absent, and otherwise ``TYPE:TID`` or ``TYPE:TID/ERROR``. ``*
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.vocabulary import ClusterFlag, PfsType, names_of
 
 TYPE_NUMBERS: Final = {pfs_type.name.lower(): int(pfs_type) for pfs_type in PfsType}
@@ -116,3 +116,15 @@ def draw(slots: Sequence[Slot], marks: Mapping[str, int | None]) -> list[str]:
         else:
             lines.append(f"{name.ljust(label_width)}  {format_focus(focus)}")
     return lines
+
+
+def verdict_lines(configuration: Configuration, verdicts: Sequence[Verdict]) -> Iterator[str]:
+    """Yield lines that show a configuration and each verdict on it."""
+    foci = {f"focus {n}": verdict.focus for n, verdict in enumerate(verdicts, 1)}
+    after = {"focus after": verdicts[0].focus} if len(verdicts) == 1 else foci
+    yield from draw(configuration.slots, {"focus before": configuration.prior, **after})
+    for verdict in verdicts:
+        yield (
+            f"{format_nmasters(configuration.pfs_nmasters)}: {Outcome(verdict.outcome).text}, "
+            f"focus {format_focus(verdict.focus)}, error {verdict.error}, flags {format_flags(verdict.flags)}"
+        )

@@ -11,6 +11,7 @@ import z3
 from click.testing import CliRunner
 
 import properties
+from hammer2_cluster.original import resolve as reference
 from hammer2_proofs.engines.smt.lift import Lifter
 from hammer2_proofs.engines.smt.obligations import Obligation, Status, discharge
 from hammer2_proofs.engines.smt.values import Optional, Truth, count, equal, negation
@@ -23,8 +24,8 @@ from hammer2_proofs.original.decision.property_proofs import (
     judgement,
     obligations,
     proved,
-    question,
 )
+from hammer2_proofs.original.decision.questions import question
 from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, PairProperty, Property
 from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, parse
@@ -127,7 +128,7 @@ def test_counting_assumptions_are_consistent() -> None:
 def test_proof_without_the_laws_of_counting_fails() -> None:
     prop = NAMED["a_majority_of_sound_masters_at_one_tid_is_enough"]
     [*_, asked] = obligations(prop, REPAIRED)
-    bare = question(prop, REPAIRED, 8, 0)
+    bare = question(prop, REPAIRED, 8, 0, reference.resolve)
     unaided = dataclasses.replace(asked, hypotheses=asked.hypotheses[: len(bare.given) - 1], reproduce=None)
     assert discharge(unaided, timeout=2).status is not Status.PROVED
 

@@ -1,4 +1,4 @@
-"""The theorems that tie the plain port to the reference. They call nothing in the port, so no edit there weakens them.
+"""The theorems that tie the votes to the specification. They call nothing in the port, so no edit there weakens them.
 
 Like a contract, each takes the arguments that it names. ``result`` is the value of the call. For a procedure, it is
 the arguments after the call, and ``chains_after`` is ``chains`` then.
@@ -8,11 +8,9 @@ A theorem returns a bool, or the value that it found and the value that must equ
 from collections.abc import Callable, Hashable
 from typing import Any, NamedTuple
 
-from hammer2_cluster.original.votes import followed, to_mark, trusted, usable, winners
 from hammer2_spec.original.decision.configuration import Slot, Verdict
 from hammer2_spec.original.decision.resolve import resolve
 from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.original.votes.situation import Roster
 from hammer2_spec.vocabulary import (
     CHAIN_DAMAGED,
     CLUSTER_RDOK,
@@ -35,7 +33,7 @@ class Vote(NamedTuple):
     flags: int
 
 
-# ---- A cluster of the port, as the reference sees it
+# ---- A cluster of the port, as the specification sees it
 
 
 def owner(chain: Any) -> Any:
@@ -65,25 +63,10 @@ def as_view(cluster: Any) -> tuple[tuple[Slot, ...], int | None]:
     return slots, None if cluster.pmp is None else cluster.pmp.nmasters
 
 
-def as_roster(cluster: Any) -> Roster:
-    """The reference's operations take the number of masters after the repair of F44."""
-    slots, nmasters = as_view(cluster)
-    if nmasters is not None:
-        nmasters = max(nmasters, len({k for k, slot in enumerate(slots) if slot.type == PfsType.MASTER}))
-    return Roster(tuple(slot.type for slot in slots), nmasters)
-
-
 def specified(cluster: Any) -> Verdict:
     """Return the verdict of the specification, which has the 35 properties. The previous focus plays no part in it."""
     slots, nmasters = as_view(cluster)
     return resolve(slots, nmasters, None, cluster.flags, REPAIRED)
-
-
-def preferring(cluster: Any, preferred: int | None) -> Vote:
-    """Return the focus, error and flags of the reference, in which a preferred slot changes only the focus."""
-    slots, nmasters = as_view(cluster)
-    verdict = specified(cluster)
-    return Vote(followed(slots, nmasters, verdict.focus, preferred, REPAIRED), verdict.error, verdict.flags)
 
 
 def vote_in(holder: Any) -> Vote:
@@ -140,49 +123,15 @@ def the_owner_is_found(child: Any, result: Any) -> Equal:
 # ---- vote.py
 
 
-def the_trusted_members_are_those_of_the_reference(cluster: Any, result: set[int]) -> Equal:
-    """The operations read and write only these members."""
-    slots, nmasters = as_view(cluster)
-    return result, trusted(slots, nmasters, REPAIRED)
-
-
 def the_verdict_equals_the_specification(cluster: Any, result: Any) -> Equal:
     """Without a preferred slot, the focus, error and flags are those of the specified resolve with all repairs."""
     return vote_in(result), vote_in(specified(cluster))
-
-
-def a_preferred_slot_wins_as_in_the_reference(cluster: Any, preferred: int | None, result: Any) -> Equal:
-    """A preferred slot changes only the focus, and only if it is as good."""
-    return vote_in(result), preferring(cluster, preferred)
-
-
-def the_verdict_is_stored(cluster: Any, preferred: int | None, result: Any) -> Equal:
-    """The cluster gets the focus, error and flags of the reference."""
-    return vote_in(result[0]), preferring(cluster, preferred)
-
-
-def a_mark_causes_a_new_vote(focused: Any, result: Any) -> Equal:
-    """The focus is preferred. A cluster with an error keeps its focus, error and flags."""
-    is_due = focused.pmp is not None and bool(focused.pmp.behind) and not focused.error
-    return vote_in(result[0]), preferring(focused, focused.focus) if is_due else vote_in(focused)
 
 
 def a_refusal_ends_the_access(cluster: Any, result: Any) -> Equal:
     """The focus stays, the error is INCOMPLETE, and the other flags are those of a vote without its access."""
     flags = specified(cluster).flags & ~(CLUSTER_RDOK | CLUSTER_WROK)
     return vote_in(result[0]), Vote(cluster.focus, Error.INCOMPLETE, flags)
-
-
-def the_usable_members_are_those_of_the_reference(cluster: Any, access: int, result: list[int]) -> Equal:
-    """These are the trusted members whose role has the access, if the cluster has it too."""
-    slots, nmasters = as_view(cluster)
-    believed = trusted(slots, nmasters, REPAIRED)
-    return result, sorted(usable(as_roster(cluster), believed, set(), cluster.flags & access))
-
-
-def the_winners_are_those_of_the_reference(cluster: Any, voters: set[int], answers: Any, result: set[int]) -> Equal:
-    """The winners answer as a majority of the masters does, or as a focus that decides alone."""
-    return result, winners(as_roster(cluster), voters, answers, cluster.focus)
 
 
 def answers_tell_elements_apart(function: Callable[[Any], Hashable], chain: Any, other: Any, result: Hashable) -> bool:
@@ -202,17 +151,6 @@ def unmarked(pfs: Any, roles: tuple[int, ...]) -> set[int]:
     return {k for k, role in enumerate(pfs.types) if role in roles and k not in pfs.behind}
 
 
-def marked_by(pfs: Any, took: set[int], touched: set[int]) -> set[int]:
-    """Apply the reference's rule to each group."""
-    groups = tuple(unmarked(pfs, roles) for roles in GROUPS)
-    return {k for group in groups for k in to_mark(group, group & took, group & touched)}
-
-
-def the_new_marks_are_those_of_the_reference(pfs: Any, took: set[int], touched: set[int], result: set[int]) -> Equal:
-    """If a node of a group took the write, the others get a mark. Otherwise those that it touched do."""
-    return result, marked_by(pfs, took, touched)
-
-
 def the_unmarked_nodes_stay_alike(
     pfs: Any, took: set[int], touched: set[int], old: Any, new: Any, result: set[int]
 ) -> bool:
@@ -228,13 +166,6 @@ def the_unmarked_nodes_stay_alike(
             if any(new[i] != new[j] for i in after for j in after) or (before & took and after - took):
                 return False
     return True
-
-
-def the_new_marks_are_added(pmp: Any, took: set[int], touched: set[int], result: Any) -> Equal:
-    """Afterwards ``behind`` has the old marks and the new ones."""
-    if pmp is None:
-        return set(), set()
-    return result[0].behind, pmp.behind | marked_by(pmp, took, touched)
 
 
 def a_damaged_super_root_is_flagged(cluster: Any, slot: int, written: Any, result: Any) -> Equal:
