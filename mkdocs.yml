@@ -28,7 +28,7 @@ plugins:
   - mkdocstrings:
       handlers:
         python:
-          paths: [spec, impl, proofs, oracle]
+          paths: [spec, impl, proofs, reference, oracle]
           options:
             heading_level: 3
             inherited_members: true

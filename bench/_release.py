@@ -26,7 +26,7 @@ COMMITS = {
 BASELINE = "0.6.0"
 """It stays when a new version is released, so that small losses cannot add up unnoticed."""
 MOST_TIMES_BASELINE = 1.2
-PACKAGES = ("spec", "impl", "proofs", "oracle")
+PACKAGES = ("spec", "impl", "proofs", "reference", "oracle")
 
 
 @cache

@@ -19,8 +19,8 @@ SEEDS: Final = (1, 2, 3)
 LIMIT_SECONDS: Final = 180
 RELEASE: Final = "0.12.0"
 
-_OF_THE_SWEEPS: Final = read_bugs(ROOT / "tests/proofs/store/sweep_bugs.toml")
-_OF_THE_MACHINE: Final = read_bugs(ROOT / "tests/proofs/original/interleavings/fault_bugs.toml")
+_OF_THE_SWEEPS: Final = read_bugs(ROOT / "tests/reference/proofs/store/sweep_bugs.toml")
+_OF_THE_MACHINE: Final = read_bugs(ROOT / "tests/reference/proofs/original/interleavings/fault_bugs.toml")
 _FIXES: Final = {
     name: bug.edits
     for name, bug in (_OF_THE_SWEEPS | _OF_THE_MACHINE).items()

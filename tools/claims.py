@@ -11,7 +11,7 @@ from typing import Final
 import click
 
 from hammer2_oracle.selfcheck.claims.ledger import checks, findings_of
-from hammer2_spec.original.claims import CLAIMS, GAPS, providers_of
+from hammer2_spec.claims import CLAIMS, GAPS, providers_of
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "claims.md"
 USUAL_PROVIDERS: Final = "the operations, and so ReferenceCluster and the store"

@@ -26,7 +26,7 @@ from hammer2_oracle.conform.operation.checker import judge_performance
 from hammer2_oracle.conform.operation.directed import CHOSEN, candidate, chosen_numbers, rare_setting
 from hammer2_proofs.engines.mutation.injection import compiled, read_bugs, running
 from hammer2_proofs.engines.mutation.mutants import Mutant, mutate
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 
 ROOT: Final = Path(__file__).parent.parent
 LISTS: Final = [ROOT / "tests/oracle/conform/operation" / name for name in ("clause_bugs.toml", "rewrites.toml")]

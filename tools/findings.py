@@ -15,7 +15,6 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.core.program import NAME
 from hammer2_oracle.findings import original, protocol
 from hammer2_oracle.findings.advice import index_of_step
 from hammer2_oracle.findings.catalogue import entries
@@ -25,8 +24,9 @@ from hammer2_oracle.findings.sections import links
 from hammer2_oracle.operations.counterexamples import MAX_BAD
 from hammer2_proofs.engines.explorer.trace import titled
 from hammer2_proofs.replication.protocol import findings as protocol_findings
-from hammer2_spec.original.decision.advice import GROUPS
-from hammer2_spec.original.findings import FINDINGS
+from hammer2_proofs.support.command_lines import NAME
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.vote.advice import GROUPS
 
 ROOT: Final = Path(__file__).parent.parent
 PAGES: Final = ROOT / "docs" / "reference" / "findings"
@@ -77,7 +77,7 @@ TAIL: Final = """
 ## Suspicious code that is not a defect
 
 - `parent` relocks a shared child exclusively (L1232-1233). It unlocks the child first, so it cannot deadlock with
-  itself. The [model](../../../proofs/hammer2_proofs/original/operations/chain_model.py) checks that no client
+  itself. The [model](../../../reference/hammer2_proofs/original/operations/chain_model.py) checks that no client
   upgrades a lock that it holds.
 - `parent` retries for as long as the child keeps moving (L1229-1238). Each retry means that another client made
   progress.

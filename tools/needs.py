@@ -12,20 +12,20 @@ from typing import Any, Final, TypedDict
 
 import click
 
+from hammer2_models.replication.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_oracle.findings import protocol as protocol_report
 from hammer2_oracle.operations.counterexamples import cases_for, evidence
-from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search as explore
 from hammer2_proofs.original.operations.programs import PROGRAMS
 from hammer2_proofs.original.operations.search import Coverage, search
 from hammer2_proofs.replication.protocol import findings as protocol_findings
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import (
+from hammer2_proofs.support.words import counted
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.semantics import (
     RESOLVE_REPAIRS,
     all_but,
 )
-from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
 
 STORED: Final = Path(__file__).parent.parent / "data" / "findings" / "needs.json"
 MEMORY: Final = 64 * 1024 * 1024

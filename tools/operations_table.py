@@ -15,8 +15,8 @@ from hammer2_oracle.conform.operation.by_contracts.clauses import CHAIN_LAYER, C
 from hammer2_proofs.original.contracts import bounds
 from hammer2_proofs.original.operations import chain_model
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_spec.original.effects.frames import FRAMES, Frame
-from hammer2_spec.original.findings import FINDINGS
+from hammer2_spec.effects.frames import FRAMES, Frame
+from hammer2_spec.findings import FINDINGS
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "operations.md"
 TEMPLATE: Final = Path(__file__).with_name("templates") / "operations.md"
@@ -72,7 +72,7 @@ def introduction(operation: Callable[..., Any], shared: dict[Group, str]) -> str
     name = operation.__name__
     lines = re.findall(r"\(L(\d+-\d+)", inspect.getdoc(operation) or "")[0]
     arguments = [word for word in inspect.signature(operation).parameters if word not in ("on", "semantics")]
-    source = f"../../impl/{operation.__module__.replace('.', '/')}.py"
+    source = f"../../reference/{operation.__module__.replace('.', '/')}.py"
     sentences = [f"[`{name}({', '.join(arguments)})`]({source}) is `hammer2_cluster_{name}` (L{lines})."]
     if required := descriptions(operation, Kind.PRECONDITION):
         sentences.append(f"*Requires:* {'; '.join(required)}.")

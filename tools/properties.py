@@ -7,12 +7,12 @@ from typing import Final
 from hammer2_cluster.core.enforcement import Kind
 from hammer2_cluster.original.contracts import descriptions
 from hammer2_cluster.reference.operations import OPERATIONS
+from hammer2_models.upstream.vote.findings import property_table
+from hammer2_models.votes import properties as votes_properties
 from hammer2_oracle.selfcheck.verify.steps import ORIGINAL_RECORDINGS
 from hammer2_proofs.original.decision import stored_matrix
-from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.votes import properties as votes_properties
-from hammer2_spec.upstream.vote.findings import property_table
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.vote.properties import PROPERTIES, hypothesis_of
 
 ROOT: Final = Path(__file__).parent.parent
 PAGE: Final = ROOT / "docs" / "reference" / "properties.md"
@@ -24,7 +24,7 @@ z3 proves or refutes each property of the [2015 decision](../explanation/decisio
 eight slots. The last column gives the smallest sets of repairs that make it hold. A *view* is the cluster as one client
 sees it.
 
-The properties are defined in [properties.py](../../spec/hammer2_spec/original/decision/properties.py), and formalize
+The properties are defined in [properties.py](../../spec/hammer2_spec/vote/properties.py), and formalize
 the [claims](claims.md) in the second column. The first column names each one's function.
 `hammer2-cluster prove NAME` proves it, and `--semantics original` shows a counterexample if the original breaks it.
 
@@ -42,7 +42,7 @@ z3 proves each of these of the repaired operations, for one to eight members. `h
 
 The *given* cluster is the operation's argument, or the parent of a search or creation. An *error-free* member has
 answered, and has no error. A soft member or a super-root *decides alone*. The definitions are in
-[properties.py](../../spec/hammer2_spec/original/votes/properties.py).
+[properties.py](../../reference/hammer2_models/votes/properties.py).
 
 | name | property | operations |
 |---|---|---|"""

@@ -10,9 +10,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
 
+from hammer2_models.replication.protocol import model, tree_model
+from hammer2_models.transition_system import Action
 from hammer2_proofs.replication.protocol.findings import HOLDS, load
-from hammer2_spec.replication.protocol import model, tree_model
-from hammer2_spec.transition_system import Action
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "protocol-results.md"
 

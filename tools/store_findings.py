@@ -4,7 +4,7 @@ import msgspec
 
 from hammer2_oracle.operations.counterexamples import evidence
 from hammer2_oracle.operations.kind import STORED
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS, Semantics
+from hammer2_spec.semantics import RESOLVE_REPAIRS, Semantics
 
 
 def main() -> None:

@@ -14,6 +14,8 @@ import msgspec
 
 import real_findings
 from hammer2_cluster.upstream.sync.thread import synchronize
+from hammer2_models.upstream.sync.findings import FINDINGS, property_table
+from hammer2_models.upstream.sync.repairs import applying
 from hammer2_oracle.findings.entry import Entry
 from hammer2_oracle.findings.real.changes import CHANGES, MASTER_SET, SLAVE_SET
 from hammer2_oracle.findings.real.defects import DEFECTS
@@ -24,8 +26,6 @@ from hammer2_oracle.sync.records import decode, record_of
 from hammer2_oracle.terminal.words import listed
 from hammer2_proofs.support.paths import DATA
 from hammer2_proofs.upstream.sync.examples import smallest
-from hammer2_spec.upstream.sync.findings import FINDINGS, property_table
-from hammer2_spec.upstream.sync.repairs import applying
 
 PAGE: Final = Path(__file__).parent.parent / "docs" / "reference" / "sync-findings.md"
 IN_A_SET: Final = SLAVE_SET | MASTER_SET

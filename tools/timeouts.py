@@ -15,7 +15,7 @@ HEAD: Final = """\
 A node has failed once it makes no progress for the *answer timeout* (`ANSWER`), or for the *sync timeout* (`SYNC`) \
 while it syncs.
 [You can set both](../how-to/run-nodes-on-the-network.md#set-timeouts). The other times are fixed.
-`make pages` writes this table from [timing.py](../../impl/hammer2_cluster/core/timing.py), \
+`make pages` writes this table from [timing.py](../../reference/hammer2_cluster/core/timing.py), \
 which also checks their relations.
 
 | name | seconds | meaning |

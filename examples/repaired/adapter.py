@@ -23,9 +23,9 @@ from hammer2_conform import Refused, Unknown, serve
 import hammer2_cluster
 from hammer2_plain import accessors, failures, healing, locking, lookups, writes
 from hammer2_plain.structures import Below, Cluster, Pfs
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import ROOT, Disk, Entry, Place
-from hammer2_proofs.plain.sequences.nodes import Nodes
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import ROOT, Disk, Entry, Place
+from hammer2_proofs.theorem.nodes import Nodes
 from hammer2_spec.vocabulary import INODE_BYTES, PfsType
 
 GAPS = ("no-partition", "no-message-fault", "no-crash-in-call")

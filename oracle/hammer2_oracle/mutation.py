@@ -20,17 +20,18 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.core.program import python, quoted
 from hammer2_oracle.selfcheck.verify.process import GUARDED
 from hammer2_oracle.terminal.options import SECONDS
 from hammer2_proofs.engines.mutation.driver import draw_sample, measure, print_judgement
 from hammer2_proofs.engines.mutation.mutants import Mutant, file_of, mutate
 from hammer2_proofs.engines.mutation.score import Judgement, MutationScore, Outcome
+from hammer2_proofs.support import paths
+from hammer2_proofs.support.command_lines import python, quoted
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.paths import INSTALLED, PACKAGES, ROOT
 from hammer2_proofs.support.status import ExitStatus
 
-HOMES: Final = (".",) if INSTALLED else ("spec", "impl", "proofs", "oracle")
+HOMES: Final = (".",) if INSTALLED else paths.HOMES
 COPIED: Final = PACKAGES if INSTALLED else (*HOMES, "data", "docs", "examples", "tests", "tools")
 TIMEOUT_SECONDS: Final = 900
 OUTCOMES: Final[dict[int, Outcome]] = {

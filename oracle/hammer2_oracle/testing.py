@@ -12,13 +12,13 @@ from hypothesis.stateful import initialize, rule
 
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.decision.rules import rules
-from hammer2_proofs.support.callbacks import with_callback_errors
+from hammer2_proofs.common.callbacks import with_callback_errors
 from hammer2_proofs.support.machines import MachineThatMustRun
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.original.decision.notation import draw as draw_slots
-from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters
-from hammer2_spec.original.semantics import SEED, Semantics
+from hammer2_spec.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX, TID_MAX, PfsType
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.vote.notation import draw as draw_slots
+from hammer2_spec.vote.notation import format_flags, format_focus, format_nmasters
 
 __all__ = ["DecisionMachine", "configurations", "errors", "members", "semantics"]
 

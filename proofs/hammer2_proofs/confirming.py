@@ -14,17 +14,17 @@ from unittest.mock import patch
 import click
 import icontract
 
-from hammer2_cluster.core.program import from_here
-from hammer2_proofs.plain.copies import PACKAGE
-from hammer2_proofs.plain.finding import Finding, Verdict
-from hammer2_proofs.plain.folder import Port, postconditions_of
-from hammer2_proofs.plain.sequences.steps import OPERATIONS
+from hammer2_proofs.port.copies import PACKAGE
+from hammer2_proofs.port.finding import Finding, Verdict
+from hammer2_proofs.port.folder import Port, postconditions_of
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
+from hammer2_proofs.support.command_lines import from_here
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
 from hammer2_proofs.support.workers import in_workers
+from hammer2_proofs.theorem.steps import OPERATIONS
 
 # ruff: noqa: PLC0415 - importing CrossHair switches icontract off, so only a worker may do it
 
@@ -57,12 +57,12 @@ def findings_for(folder: Path, groups: Iterable[Group], masters: int, more_fault
 def _examine(folder: Path, masters: int, more_faults: int, group: Group) -> list[Finding]:
     import crosshair.core_and_libs  # noqa: F401 - it registers its models of the built-in types
 
-    from hammer2_proofs.plain.contracts.checkers import with_preconditions_only
+    from hammer2_proofs.contracts.checkers import with_preconditions_only
 
     port, findings = Port(folder), []
     with patch.object(icontract._checkers, "decorate_with_checker", with_preconditions_only), port.imported():  # noqa: SLF001 - it has no hook
-        from hammer2_proofs.plain.contracts.cases import CASES
-        from hammer2_proofs.plain.contracts.paths import explore
+        from hammer2_proofs.contracts.cases import CASES
+        from hammer2_proofs.contracts.paths import explore
 
         checked = [name for file in port.trees for name in _with_contracts(file.stem)]
         for name in filter(partial(_is_in, group), dict.fromkeys([*CASES, *checked])):
@@ -141,7 +141,7 @@ def main(folder: Path, deep: bool) -> None:
         print(
             f"{BROKEN_RULE}{rule}\n{indent(counterexample, '    ')}\nthe plain port: {findings[-1].function} is refuted"
         )
-        command = [sys.executable, "-m", f"{__package__}.confirming", from_here(str(folder)), *["--deep"] * deep]
+        command = [sys.executable, "-m", "hammer2_proofs.confirming", from_here(str(folder)), *["--deep"] * deep]
         print(f"Reproduce with: {shlex.join(command)}")
         sys.exit(ExitStatus.DIFFER)
     print(*gaps(findings), f"the plain port: {summary(findings, MASTERS)}", sep="\n")

@@ -4,9 +4,9 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from hammer2_cluster.original import resolve
-from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.configuration import Slot, Verdict
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote import resolve as specification
+from hammer2_spec.vote.configuration import Slot, Verdict
 
 Decide = Callable[[Sequence[Slot], int | None, int | None, int, Semantics], Verdict]
 

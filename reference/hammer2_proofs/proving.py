@@ -9,15 +9,16 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
-from hammer2_proofs.engines.smt.obligations import Obligation, Result, Solver, Status, Wanted, discharge
-from hammer2_proofs.original.decision import completeness, counting, equivalence, master_count, sizes
+from hammer2_proofs.original.decision import equivalence, master_count
 from hammer2_proofs.original.decision.property_proofs import all_properties
 from hammer2_proofs.original.decision.stored_names import FAMILIES as NAMED_BY_LIFTING
 from hammer2_proofs.original.decision.stored_names import stored_obligations
 from hammer2_proofs.original.votes import obligations as operation_votes
+from hammer2_proofs.quorum import completeness, counting, sizes
 from hammer2_proofs.replication.protocol import induction as protocol_induction
+from hammer2_proofs.smt.obligations import Obligation, Result, Solver, Status, Wanted, discharge
 from hammer2_proofs.support.words import selects, spellings
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 FAMILIES: Final[Mapping[str, Callable[[Semantics, Wanted], Iterator[Obligation]]]] = {

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import IntEnum, auto
 from typing import Any
 
-from hammer2_spec.original.cluster_rules import ChainView
+from hammer2_spec.cluster_rules import ChainView
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, ChainFlag, ClusterFlag, Error, Resolve, names_of
 
 

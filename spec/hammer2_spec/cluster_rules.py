@@ -11,7 +11,7 @@ slots, of which the first ``nchains`` are in use. ``owes`` counts the replies th
 from collections.abc import Collection, Sequence
 from typing import Final, Protocol
 
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, CLUSTER_RDOK, CLUSTER_WROK, BrefType, ChainFlag, ClusterFlag, Error
 
 _MAX_DEPTH: Final = 64

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
-from hammer2_spec.original.cluster_rules import (
+from hammer2_spec.cluster_rules import (
     ChainView,
     ClusterView,
     RunnerView,
@@ -20,10 +20,7 @@ from hammer2_spec.original.cluster_rules import (
     own_error,
     owner_of,
 )
-from hammer2_spec.original.decision import properties
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
     CLUSTER_WROK,
@@ -33,6 +30,9 @@ from hammer2_spec.vocabulary import (
     Error,
     PfsType,
 )
+from hammer2_spec.vote import properties
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.vote.resolve import resolve
 
 QUORUM: Final = ("fresh_focus", "sound_votes", "honest_access")
 """The repairs that ``hard_access_has_a_quorum_at_the_focus`` needs."""

@@ -25,9 +25,9 @@ from hammer2_plain import (
     writes,
 )
 from hammer2_plain.structures import EPOCH, ERROR_NO_ROOM, ERROR_WRITES_LOST, Blockref, Inode
-from hammer2_proofs.plain.threads.tree import Node
-from hammer2_proofs.plain.tree.disks import StoredTree
-from hammer2_proofs.plain.tree.faults import FILLED_UP, FULL, Faults
+from hammer2_proofs.threads.tree import Node
+from hammer2_proofs.tree.disks import StoredTree
+from hammer2_proofs.tree.faults import FILLED_UP, FULL, Faults
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, ChainFlag, ClusterFlag, Error, PfsType, Resolve
 
 FLAGS = (1, 0x10, ClusterFlag.LOCKED, ClusterFlag.RDHARD, ClusterFlag.WRHARD)

@@ -9,11 +9,11 @@ from examples.repaired import callers
 from examples.repaired.callers import EXCLUSIVE, Held, Refused, check, copy_of, find, take_guard
 from hammer2_plain import accessors, failures, locking, lookups, topology, writes
 from hammer2_plain.structures import Blockref, Item
-from hammer2_proofs.plain.sequences.nodes import Nodes
-from hammer2_proofs.plain.threads.interleave import LAYOUTS, Failure, Scenario, run, search
-from hammer2_proofs.plain.threads.schedules import Schedule, all_schedules
-from hammer2_proofs.plain.threads.tree import JUNK, Tree
-from hammer2_proofs.plain.threads.unguarded import Unchecked, UncheckedLocks, Unguarded
+from hammer2_proofs.theorem.nodes import Nodes
+from hammer2_proofs.threads.interleave import LAYOUTS, Failure, Scenario, run, search
+from hammer2_proofs.threads.schedules import Schedule, all_schedules
+from hammer2_proofs.threads.tree import JUNK, Tree
+from hammer2_proofs.threads.unguarded import Unchecked, UncheckedLocks, Unguarded
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, INODE_BYTES, BrefType, Error, Lookup, PfsType, Resolve
 
 DEADLOCK = "deadlock"

@@ -18,7 +18,7 @@ from hammer2_oracle.conform.port.examination import Examination
 from hammer2_plain import loading, locking, structures, topology
 from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injected
 from hammer2_proofs.original.interleavings import check_implementation
-from hammer2_spec.original.semantics import REPAIRED, parse
+from hammer2_spec.semantics import REPAIRED, parse
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, PfsType
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT

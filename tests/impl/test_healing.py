@@ -6,14 +6,14 @@ import pytest
 
 from hammer2_plain import failures, healing, locking, lookups, topology, writes
 from hammer2_plain.structures import EPOCH, ERROR_NO_ROOM, ERROR_WRITES_LOST, Blockref, Pfs
-from hammer2_proofs.engines.smt.obligations import Status
-from hammer2_proofs.plain.run import Case, Proof
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import ROOT
+from hammer2_proofs.folders.proof import Case, Proof
 from hammer2_proofs.plain.sequences.program import Run
+from hammer2_proofs.smt.obligations import Status
 from hammer2_proofs.support.paths import PLAIN_PORT
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import ROOT
 from hammer2_spec.vocabulary import Error
-from tests.plain.test_scenarios import NEW, OLD, contents, first, locked, nodes_with, write
+from tests.impl.test_scenarios import NEW, OLD, contents, first, locked, nodes_with, write
 
 
 def lasting(fault, *nodes):
@@ -171,7 +171,7 @@ def test_the_proof_fails_without_the_fence(monkeypatch):
     induction_for = Proof._induction_for  # noqa: SLF001 - no option removes a duty
 
     def unfenced(proof, case):  # the proof imports the chain layer anew
-        import_module("hammer2_proofs.plain.sequences.nodes").Nodes.is_fenced = without_a_fence
+        import_module("hammer2_proofs.theorem.nodes").Nodes.is_fenced = without_a_fence
         return induction_for(proof, case)
 
     monkeypatch.setattr(Proof, "_induction_for", unfenced)

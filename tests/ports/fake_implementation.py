@@ -14,8 +14,8 @@ import time
 from typing import Any
 
 from hammer2_cluster.original.resolve import resolve
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
-from hammer2_spec.original.semantics import parse
+from hammer2_spec.semantics import parse
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Outcome, Slot
 
 semantics_text, claimed, how, after = [*sys.argv[1:], *["seed", "", "", "0"][len(sys.argv) - 1 :]]
 SEMANTICS = parse(semantics_text)

@@ -22,7 +22,7 @@ from hammer2_oracle.conform.port.messages import GivenWorld
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay
-from hammer2_spec.original.semantics import parse
+from hammer2_spec.semantics import parse
 from hammer2_spec.vocabulary import Resolve
 
 semantics_text, claimed, how = [*sys.argv[1:4], *["seed", "", ""][len(sys.argv) - 1 :]]

@@ -14,8 +14,8 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "oracle" / "hammer2_oracle" /
 import hammer2_conform as conform
 
 from hammer2_cluster.original.resolve import resolve
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Slot
-from hammer2_spec.original.semantics import parse
+from hammer2_spec.semantics import parse
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Slot
 
 SEMANTICS = parse(sys.argv[1])
 RESOLVE = run_path(sys.argv[2])["resolve"] if sys.argv[2:] else resolve

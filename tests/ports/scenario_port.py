@@ -28,7 +28,7 @@ from hammer2_cluster.replication.resynchronization.resync import is_out_of_sync
 from hammer2_cluster.replication.session.sessions import Unwritten
 from hammer2_cluster.storage.device.device import DisconnectedError
 from hammer2_cluster.storage.device.memory import MemoryDevice
-from hammer2_spec.replication.protocol.state import syncing
+from hammer2_models.replication.protocol.state import syncing
 from tests.support.cluster_kit import Cluster
 from tests.support.sim_kit import devices_with
 

@@ -27,7 +27,7 @@ from hammer2_cluster.replication.session.sessions import Unwritten
 from hammer2_cluster.storage.device.device import DisconnectedError
 from hammer2_cluster.storage.device.memory import MemoryDevice
 from hammer2_cluster.store.service import Service
-from hammer2_spec.replication.protocol import state
+from hammer2_models.replication.protocol import state
 from hammer2_spec.vocabulary import PfsType
 
 CLIENTS = 8

@@ -5,9 +5,9 @@ import sys
 
 import msgspec
 
+from hammer2_models.upstream.vote.repairs import parse
 from hammer2_oracle.vote.records import CheckInput, CollectInput, output_of
 from hammer2_proofs.upstream.vote.evaluation import answer
-from hammer2_spec.upstream.vote.repairs import parse
 
 
 def outputs(question, kind):

@@ -18,11 +18,11 @@ from hypothesis import strategies as st
 
 from hammer2_cluster.reference import operations
 from hammer2_oracle.selfcheck.verify import steps as verify
-from hammer2_proofs.engines.symbolic import words
+from hammer2_proofs.symbolic import words
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 
-LIST = ROOT / "proofs" / "hammer2_proofs" / "results" / "contracts.toml"
+LIST = ROOT / "reference" / "hammer2_proofs" / "results" / "contracts.toml"
 OPERATIONS = {operation.__name__: operation for operation in operations.OPERATIONS}
 SAMPLE_SOURCE = '''
 import icontract
@@ -128,7 +128,15 @@ def run(*arguments: str, directory: Path = ROOT) -> subprocess.CompletedProcess[
 
 @pytest.mark.long
 def test_the_store_satisfies_the_slow_contracts() -> None:
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:xdist", "tests/cluster/storage/tree/test_parts.py"]
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-q",
+        "-p",
+        "no:xdist",
+        "tests/reference/cluster/storage/tree/test_parts.py",
+    ]
     environment = os.environ | {"ICONTRACT_SLOW": "1"}
     done = subprocess.run(command, env=environment, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout
@@ -175,7 +183,7 @@ def test_crosshair_refutes_a_wrong_exception_or_call(tmp_path, name, before, aft
 
 
 def run_edited(directory, name, before, after):
-    shutil.copytree(ROOT / "impl", directory, dirs_exist_ok=True)
+    shutil.copytree(ROOT / "reference", directory, dirs_exist_ok=True)
     file = directory / "hammer2_cluster" / "original" / f"{name.partition('.')[0]}.py"
     file.write_text(file.read_text().replace(before, after))
     return run(f"original.{name}", directory=directory)

@@ -22,14 +22,14 @@ import protocol_tables
 import timeouts
 from hammer2_cluster.core import timing
 from hammer2_oracle.cli import COMMANDS, main
-from hammer2_spec.original.decision.properties import PROPERTIES
+from hammer2_spec.vote.properties import PROPERTIES
 from tests.project.test_public_api import LISTED
 from tests.support.paths import GUIDES, ROOT
 
 PATTERNS = ("*.md", "docs/**/*.md", "data/**/*.md", "examples/*/*.md")
 DOCUMENTS = sorted([*GUIDES, *(path for pattern in PATTERNS for path in ROOT.glob(pattern))])
 LINK = re.compile(r"\]\((?!https?://)([^)\s#]*)(?:#([^)\s]*))?\)")
-SOURCE_PAGE = "repository/spec/hammer2_spec/original/decision/resolve.py/index.html"
+SOURCE_PAGE = "repository/spec/hammer2_spec/vote/resolve.py/index.html"
 
 
 def anchors(text: str) -> set[str]:
@@ -143,7 +143,7 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
     page.write_text((ROOT / "docs/how-to" / page.name).read_text().replace("a_slave_is_never", "no_slave_is_ever"))
     [code] = re.findall(r"(?s)```python\n(.*?)```", page.read_text())
     shutil.copytree(ROOT / "spec", tmp_path / "spec")
-    with (tmp_path / "spec/hammer2_spec/original/decision/properties.py").open("a") as file:
+    with (tmp_path / "spec/hammer2_spec/vote/properties.py").open("a") as file:
         file.write(code)
     check_shell_examples(page, tmp_path, PYTHONPATH=str(tmp_path / "spec"))
 
@@ -161,7 +161,7 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
     assert f"[{len(PROPERTIES) + 1} properties]" in (tmp_path / "README.md").read_text()
 
     # Changing a helper invalidates the rows that use it, and no others.
-    file = tmp_path / "spec/hammer2_spec/original/decision/properties.py"
+    file = tmp_path / "spec/hammer2_spec/vote/properties.py"
     file.write_text(file.read_text().replace("or second.prior < 0", "or second.prior < 1"))
     kept = run(
         "-c", "from hammer2_proofs.original.decision.stored_matrix import *; print(*unchanged_rows(), sep='\\n')"

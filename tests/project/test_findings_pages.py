@@ -6,6 +6,7 @@ from click.testing import CliRunner
 
 import needs
 from findings import PAGES, described, pages
+from hammer2_models.replication.protocol.findings import PROTOCOL_FINDINGS
 from hammer2_oracle.findings import original, protocol, rendering
 from hammer2_oracle.findings.catalogue import entries
 from hammer2_oracle.findings.entry import EFFORT, Evidence, efforts
@@ -14,9 +15,8 @@ from hammer2_oracle.findings.protocol import closes
 from hammer2_oracle.findings.sections import findings_needed_by
 from hammer2_proofs.original.operations.judge import CONTRACTS, Violation
 from hammer2_proofs.replication.protocol import findings as protocol_findings
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.literal_findings import LITERAL_FINDINGS
-from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.literal_findings import LITERAL_FINDINGS
 from tests.support.paths import ROOT
 
 

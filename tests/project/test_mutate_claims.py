@@ -10,7 +10,7 @@ import pytest
 import mutate_claims
 from hammer2_oracle.selfcheck.claims.ledger import checks
 from hammer2_proofs.engines.mutation.injection import read_bugs
-from hammer2_spec.original.claims import CLAIMS
+from hammer2_spec.claims import CLAIMS
 
 BUGS = read_bugs(mutate_claims.FILE).values()
 IMPORT_FAILS = {

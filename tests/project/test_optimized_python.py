@@ -7,9 +7,10 @@ import sys
 
 import pytest
 
+from hammer2_proofs.support.paths import HOMES
 from tests.support.paths import ROOT
 
-SOURCES = [path for folder in ("spec", "impl", "proofs", "oracle") for path in (ROOT / folder).rglob("*.py")]
+SOURCES = [path for folder in HOMES for path in (ROOT / folder).rglob("*.py")]
 DECORATORS = {f"icontract.{name}" for name in ("require", "ensure", "snapshot", "invariant")}
 WRONG_PORT = """
 from hypothesis import settings
@@ -93,7 +94,7 @@ def test_the_packages_have_no_check_that_can_be_switched_off():
         "hammer2_oracle test impl",
         "hammer2_oracle fuzz --machine plain --kept /dev/null",
         "hammer2_oracle fuzz --machine disks --kept /dev/null",
-        "hammer2_proofs.plain.confirming",
+        "hammer2_proofs.confirming",
     ],
 )
 def test_the_checks_of_the_plain_port_are_plain_assertions_and_so_refuse_to_run(command, monkeypatch):

@@ -11,6 +11,7 @@ import pytest
 from packaging.requirements import Requirement
 
 from hammer2_proofs.support.optional import FULL_INSTALL_ONLY
+from hammer2_proofs.support.paths import HOMES
 from tests.project.test_packaging import PYPROJECT
 from tests.support.paths import PORTS, ROOT
 
@@ -70,7 +71,7 @@ def test_each_dependency_is_in_the_small_install_or_named_when_it_is_missing():
 
 @pytest.mark.slow
 def test_the_small_install_stays_within_its_size():
-    files = {path for root in ("spec", "impl", "proofs", "oracle", "data") for path in (ROOT / root).rglob("*")}
+    files = {path for root in (*HOMES, "data") for path in (ROOT / root).rglob("*")}
     pending = [Requirement(requirement) for requirement in SMALL]
     while pending:
         requirement = pending.pop()

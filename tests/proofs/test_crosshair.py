@@ -6,9 +6,9 @@ from pathlib import Path
 import click
 import pytest
 
-from hammer2_proofs.plain.confirming import MASTERS, findings_for, gaps
-from hammer2_proofs.plain.finding import Verdict
-from tests.plain.wrong_copies import edited_copy
+from hammer2_proofs.confirming import MASTERS, findings_for, gaps
+from hammer2_proofs.port.finding import Verdict
+from tests.proofs.wrong_copies import edited_copy
 from tests.support.optional_packages import needs_packages
 
 needs_packages("crosshair")

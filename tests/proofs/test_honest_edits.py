@@ -3,10 +3,10 @@
 import pytest
 from click import ClickException
 
-from hammer2_proofs.plain.folder import Port
-from hammer2_proofs.plain.run import Case, Proof
-from hammer2_proofs.plain.testing import SHIPPED_CALLERS, Request, failure_of, pieces_of
-from hammer2_proofs.support.pieces import NotPassed
+from hammer2_proofs.common.pieces import NotPassed
+from hammer2_proofs.folders.proof import Case, Proof
+from hammer2_proofs.folders.testing import SHIPPED_CALLERS, Request, failure_of, pieces_of
+from hammer2_proofs.port.folder import Port
 from hammer2_proofs.support.status import ExitStatus
 from tests.support.port_kit import copy_of_the_port, replace_once
 

@@ -5,12 +5,12 @@ from contextlib import suppress
 import pytest
 from click import ClickException
 
-from hammer2_proofs.engines.smt.obligations import Status
-from hammer2_proofs.plain.reach import Standing
-from hammer2_proofs.plain.run import KEYS, Case, Proof, cases_for
+from hammer2_proofs.folders.proof import KEYS, Case, Proof, cases_for
+from hammer2_proofs.port.reach import Standing
+from hammer2_proofs.smt.obligations import Status
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
-from tests.plain.wrong_copies import MISREADABLE_COPIES, WRONG_COPIES, edited_copy
+from tests.proofs.wrong_copies import MISREADABLE_COPIES, WRONG_COPIES, edited_copy
 
 pytestmark = pytest.mark.slow
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from hammer2_proofs.plain.copies import importing
 from hammer2_proofs.plain.sequences import Run, search
-from hammer2_proofs.plain.sequences.invariant import check_invariant
-from tests.plain.wrong_copies import WRONG_COPIES, edited_copy
+from hammer2_proofs.port.copies import importing
+from hammer2_proofs.theorem.invariant import check_invariant
+from tests.proofs.wrong_copies import WRONG_COPIES, edited_copy
 from tests.support.paths import ROOT
 
 SEQUENCES = "hammer2_proofs.plain.sequences"

@@ -8,8 +8,8 @@ import pytest
 
 from examples.repaired import callers
 from hammer2_plain import locking, lookups
-from hammer2_proofs.plain.threads import schedules
-from hammer2_proofs.plain.threads.interleave import Failure, Scenario, search
+from hammer2_proofs.threads import schedules
+from hammer2_proofs.threads.interleave import Failure, Scenario, search
 
 
 def reason_of(scenario, **replacements):

@@ -8,15 +8,15 @@ from click.testing import CliRunner
 from examples.repaired import callers
 from hammer2_oracle.cli import main
 from hammer2_plain import failures, healing
-from hammer2_proofs.plain.testing import Request, pieces_of
-from hammer2_proofs.plain.threads.tree import Node, entries_of
-from hammer2_proofs.plain.tree import rules
-from hammer2_proofs.plain.tree.disks import StoredTree
-from hammer2_proofs.plain.tree.faults import Faults
+from hammer2_proofs.common.pieces import NotPassed
+from hammer2_proofs.folders.testing import Request, pieces_of
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
-from hammer2_proofs.support.pieces import NotPassed
+from hammer2_proofs.threads.tree import Node, entries_of
+from hammer2_proofs.tree import rules
+from hammer2_proofs.tree.disks import StoredTree
+from hammer2_proofs.tree.faults import Faults
 from hammer2_spec.vocabulary import PfsType
-from tests.plain.test_commands import replay, run
+from tests.reference.proofs.plain.test_commands import replay, run
 from tests.support.port_kit import replace_once
 
 pytestmark = pytest.mark.slow

@@ -13,10 +13,10 @@ from click.testing import CliRunner
 from hammer2_oracle.cli import main
 from hammer2_plain import marks, vote
 from hammer2_proofs.engines.mutation.injection import read_bugs
-from hammer2_proofs.plain.copies import Unfit
-from hammer2_proofs.plain.folder import Port, postconditions_of, preconditions_of
-from hammer2_proofs.plain.reach import Standing
-from hammer2_proofs.plain.run import Proof
+from hammer2_proofs.folders.proof import Proof
+from hammer2_proofs.port.copies import Unfit
+from hammer2_proofs.port.folder import Port, postconditions_of, preconditions_of
+from hammer2_proofs.port.reach import Standing
 from hammer2_proofs.support.status import ExitStatus
 from tests.support.port_kit import copy_of_the_port, replace_once
 

@@ -14,7 +14,7 @@ from hammer2_oracle.selfcheck.fuzz.player import new_player
 from hammer2_oracle.selfcheck.fuzz.record import FAILS, FIXED
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.judge import Violation
-from hammer2_spec.original.semantics import Semantics, repairs_of
+from hammer2_spec.semantics import Semantics, repairs_of
 
 SAVED = json.loads((Path(__file__).with_name("ef6ff98") / "operations.json").read_text())
 FAILURES = SAVED["failures"]

@@ -1,6 +1,6 @@
 """The failures that release 0.12.0 has printed or saved still fail exactly while their bugs are there.
 
-Programs and divergences have the names of their edits in tests/plain/wrong_copies.toml.
+Programs and divergences have the names of their edits in tests/proofs/wrong_copies.toml.
 """
 
 import json
@@ -12,9 +12,9 @@ import pytest
 from hammer2_oracle.selfcheck.fuzz.machines import replay_example
 from hammer2_oracle.selfcheck.fuzz.record import FAILS, FIXED
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_proofs.plain.copies import importing
+from hammer2_proofs.port.copies import importing
 from hammer2_proofs.support.broken_rule import NO_CRASH, rule_broken_by
-from tests.plain.wrong_copies import WRONG_COPIES, edited_copy
+from tests.proofs.wrong_copies import WRONG_COPIES, edited_copy
 from tests.released.test_stored_data import run
 from tests.support.port_kit import replace_once
 

@@ -13,7 +13,7 @@ import pytest
 
 from hammer2_oracle.operations.kind import decode
 from hammer2_oracle.operations.replay import check_trace
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, parse, parse_stored, repairs_of
+from hammer2_spec.semantics import ACROSS_CALLS, REPAIRED, parse, parse_stored, repairs_of
 from tests.released.test_stored_data import run, unpack
 from tests.support.paths import PORTS
 

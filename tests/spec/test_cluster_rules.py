@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
-from hammer2_spec.original import cluster_rules
+from hammer2_spec import cluster_rules
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ChainFlag, ClusterFlag, Error
 from tests.support.paths import ROOT
 
@@ -94,8 +94,8 @@ def test_one_change_breaks_a_rule_and_no_other(rule: str) -> None:
 @pytest.mark.parametrize("rule", RULES)
 def test_every_rule_is_used_by_a_contract_or_the_checker(rule: str) -> None:
     asking = [
-        *(ROOT / "impl/hammer2_cluster").rglob("*.py"),
-        *(ROOT / "proofs/hammer2_proofs/original/operations").glob("*.py"),
+        *(ROOT / "reference/hammer2_cluster").rglob("*.py"),
+        *(ROOT / "reference/hammer2_proofs/original/operations").glob("*.py"),
     ]
     assert any(re.search(rf"\b(cluster_)?rules\.{rule}\b", path.read_text()) for path in asking)
 

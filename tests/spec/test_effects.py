@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from hammer2_cluster.original.objects import Cluster
-from hammer2_spec.original.effects import frames, modifying
-from hammer2_spec.original.effects.writing import lacks_the_write
+from hammer2_spec.effects import frames, modifying
+from hammer2_spec.effects.writing import lacks_the_write
 from hammer2_spec.vocabulary import ClusterFlag, Error
 
 

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 
 from hammer2_oracle.testing import semantics
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe, listed, parse, parse_stored
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe, listed, parse, parse_stored
 
 
 def test_bases_have_no_repair_and_every_repair() -> None:

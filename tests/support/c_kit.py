@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
+from hammer2_models.upstream.vote.calls import Call, Chain, Slot
+from hammer2_models.upstream.vote.constants import MASTER
 from hammer2_proofs.c_prover.calling import Function
 from hammer2_proofs.c_prover.program import Unsupported
-from hammer2_spec.upstream.vote.calls import Call, Chain, Slot
-from hammer2_spec.upstream.vote.constants import MASTER
 from tests.support.paths import ROOT
 
 HARNESSES = ROOT / "oracle" / "hammer2_oracle" / "harnesses"

@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from hammer2_models.transition_system import Model, name_in_words
 from hammer2_proofs.engines.explorer.generate import contribution, mix
 from hammer2_proofs.engines.explorer.layout import Layout, alike_keys
 from hammer2_proofs.engines.explorer.search import indices
-from hammer2_spec.transition_system import Model, name_in_words
 
 WORD = 2**64
 

@@ -3,9 +3,9 @@
 ``PageRun`` builds the winner of an epoch directly, and copies a writer for each version. The proof knows neither move.
 """
 
+from hammer2_models.replication import survival as page
+from hammer2_models.replication.survival import Phase
 from hammer2_proofs.replication.traces import Committed, Flushed, PageRun, Promised, Read
-from hammer2_spec.replication import survival as page
-from hammer2_spec.replication.survival import Phase
 
 
 class _NotingRun(PageRun):

@@ -13,10 +13,10 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.core.program import NAME, pasted
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.interrupts import Block, insistent_interrupts
 from hammer2_oracle.terminal.standard_streams import make_standard_streams_whole
+from hammer2_proofs.support.command_lines import NAME, pasted
 from hammer2_proofs.support.optional import FULL_INSTALL_ONLY, remedy
 from hammer2_proofs.support.progress import progress_log
 from hammer2_proofs.support.status import ExitStatus

@@ -7,8 +7,8 @@ from hammer2_oracle.conform.operation.by_contracts import WITH_CONTRACTS
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.conform.vote.baseline import Baseline
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.original.semantics import Semantics, parse
+from hammer2_proofs.support.words import counted
+from hammer2_spec.semantics import Semantics, parse
 
 
 class Plan(NamedTuple):

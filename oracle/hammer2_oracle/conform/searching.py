@@ -14,7 +14,7 @@ from hypothesis.errors import Flaky
 
 from hammer2_oracle.conform.judging import GOOD, CaseResult, Judged
 from hammer2_oracle.conform.port.examination import GivenUp
-from hammer2_proofs.support.backend import BACKEND
+from hammer2_proofs.common.backend import BACKEND
 
 
 class Found(Exception):

@@ -7,13 +7,13 @@ import re
 from typing import Final, NamedTuple
 
 from hammer2_cluster.original.resolve import pfs_type, quorum, resolve, votes_for
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.original.decision.configuration import Configuration, Outcome, Quorum, Slot, Verdict
-from hammer2_spec.original.decision.master_count import with_raised_count
-from hammer2_spec.original.decision.notation import format_focus
-from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.semantics import Semantics
+from hammer2_proofs.support.words import counted
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, Error, PfsType
+from hammer2_spec.vote.configuration import Configuration, Outcome, Quorum, Slot, Verdict
+from hammer2_spec.vote.master_count import with_raised_count
+from hammer2_spec.vote.notation import format_focus
+from hammer2_spec.vote.resolve import majority
 
 KKASSERTS: Final = {
     Outcome.KKASSERT_L408: (

@@ -8,10 +8,10 @@ import msgspec
 from hammer2_cluster.decisions import Decision
 from hammer2_oracle.decision.record import Vector, path_name
 from hammer2_oracle.records.kinds import Difference, RecordKind
-from hammer2_spec.original.decision.configuration import Verdict
-from hammer2_spec.original.decision.notation import draw as draw_slots
-from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.configuration import Verdict
+from hammer2_spec.vote.notation import draw as draw_slots
+from hammer2_spec.vote.notation import format_flags, format_focus, format_nmasters
 
 
 def answer_of(verdict: Verdict) -> tuple[str, int | None, int, int]:

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Iterator
 
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import Semantics, repairs_of
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.semantics import Semantics, repairs_of
 
 
 def missing_repairs(claimed: Semantics, gives_the_answer: Callable[[Semantics], bool]) -> Iterator[str]:

@@ -9,8 +9,8 @@ from typing import Annotated, Final, Literal
 from msgspec import Meta, Struct
 
 from hammer2_oracle.records.kinds import from_the_root
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX, TID_MAX
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
 
 type U8 = Annotated[int, Meta(ge=0, le=255)]
 type U32 = Annotated[int, Meta(ge=0, le=2**32 - 1)]

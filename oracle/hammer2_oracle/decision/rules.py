@@ -4,10 +4,10 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from hammer2_oracle.decision.explanation import KKASSERTS, Explanation, access_in_words, error_in_words, explain
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Verdict
-from hammer2_spec.original.decision.notation import format_flags, format_focus
-from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, Property
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.configuration import FOREIGN, Configuration, Verdict
+from hammer2_spec.vote.notation import format_flags, format_focus
+from hammer2_spec.vote.properties import PROPERTIES, AnyProperty, Property
 
 SINGLE_CALL_PROPERTIES: Final = [prop for prop in PROPERTIES if isinstance(prop, Property)]
 """The properties of a single call."""

@@ -1,6 +1,6 @@
 """The F findings: defects in resolve and the operations of the 2015 code.
 
-This module joins the texts in ``hammer2_spec.original.findings`` with their counterexamples, for the command
+This module joins the texts in ``hammer2_spec.findings`` with their counterexamples, for the command
 ``findings`` and the manual. Those of ``resolve`` come from the *matrix*, the stored table of properties against
 repairs. Those of the operations are stored traces. Each defect is shown with a set that lacks only its own repair, so
 that no other defect can be the cause.
@@ -14,23 +14,20 @@ from typing import Any, Final, NamedTuple
 
 import click
 
-from hammer2_cluster.core.program import from_here, pasted, python
 from hammer2_oracle.findings.advice import when_to_apply
 from hammer2_oracle.findings.entry import WIDTH, Again, Block, Entry, Kind, Section, efforts
 from hammer2_oracle.findings.sections import affected_properties, introduction, links, reproduction
 from hammer2_oracle.operations.counterexamples import MAX_BAD, cases_for, evidence, extent_of
 from hammer2_oracle.operations.kind import STORED, decode, draw_before
-from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.original.decision import stored_matrix
 from hammer2_proofs.original.decision.examples import Example, drawn, judge
 from hammer2_proofs.original.operations import sequences
 from hammer2_proofs.original.operations.judge import PERVASIVE
 from hammer2_proofs.original.operations.search import Coverage, search
-from hammer2_spec.original.decision.advice import GROUPS
-from hammer2_spec.original.decision.configuration import FOREIGN
-from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty
-from hammer2_spec.original.findings import FINDINGS, Finding
-from hammer2_spec.original.semantics import (
+from hammer2_proofs.support.command_lines import from_here, pasted, python
+from hammer2_proofs.support.words import counted
+from hammer2_spec.findings import FINDINGS, Finding
+from hammer2_spec.semantics import (
     ACROSS_CALLS,
     REPAIRED,
     RESOLVE_REPAIRS,
@@ -40,6 +37,9 @@ from hammer2_spec.original.semantics import (
     describe,
 )
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.advice import GROUPS
+from hammer2_spec.vote.configuration import FOREIGN
+from hammer2_spec.vote.properties import PROPERTIES, AnyProperty
 
 PROPERTY_OF_THE_TITLE: Final = {
     "sound_votes": "hard_access_needs_a_majority_of_sound_masters_at_one_tid",

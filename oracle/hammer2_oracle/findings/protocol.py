@@ -13,20 +13,20 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.core.program import program, python
+from hammer2_models.replication.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
+from hammer2_models.replication.protocol.model import DESCRIPTIONS
+from hammer2_models.replication.protocol.tree_model import DESCRIPTIONS as TREE_WHY
+from hammer2_models.transition_system import Model, name_in_words
 from hammer2_oracle.findings.entry import WIDTH, Again, Entry, Kind, Section
 from hammer2_oracle.findings.sections import affected_properties, findings_needed_by, introduction, links, reproduction
-from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.replication.protocol import findings as protocol_findings
 from hammer2_proofs.replication.protocol.findings import HOLDS, ORIGINAL_DEPTH
 from hammer2_proofs.replication.protocol.models import MECHANISMS_OF
-from hammer2_spec.original.decision.properties import sentence_of
-from hammer2_spec.original.findings import Finding
-from hammer2_spec.original.literal_findings import LITERAL_FINDINGS, NUMBERED, LiteralFinding
-from hammer2_spec.replication.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
-from hammer2_spec.replication.protocol.model import DESCRIPTIONS
-from hammer2_spec.replication.protocol.tree_model import DESCRIPTIONS as TREE_WHY
-from hammer2_spec.transition_system import Model, name_in_words
+from hammer2_proofs.support.command_lines import program, python
+from hammer2_proofs.support.words import counted
+from hammer2_spec.findings import Finding
+from hammer2_spec.literal_findings import LITERAL_FINDINGS, NUMBERED, LiteralFinding
+from hammer2_spec.vote.properties import sentence_of
 
 COLUMN: Final = 25
 """The width of the column of disabled mechanisms."""

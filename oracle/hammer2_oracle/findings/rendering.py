@@ -8,9 +8,9 @@ import textwrap
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from hammer2_cluster.core.program import NAME, program
 from hammer2_oracle.findings.entry import WIDTH, Block, Entry
 from hammer2_oracle.terminal.spelling import with_spelled_command
+from hammer2_proofs.support.command_lines import NAME, program
 
 MARKUP: Final = re.compile(r"\*\*|`|\[([^]]*)\]\([^)]*\)")
 

@@ -7,11 +7,11 @@ repair, and ``efforts()`` the result and CPU time of its latest reproduction.
 from collections.abc import Collection, Iterator, Mapping
 from types import MappingProxyType
 
-from hammer2_cluster.core.program import pasted
 from hammer2_oracle.findings.entry import Block, Evidence, Section, efforts, needs
-from hammer2_spec.original.claims import CLAIMS
-from hammer2_spec.original.findings import Finding
-from hammer2_spec.original.literal_findings import LiteralFinding
+from hammer2_proofs.support.command_lines import pasted
+from hammer2_spec.claims import CLAIMS
+from hammer2_spec.findings import Finding
+from hammer2_spec.literal_findings import LiteralFinding
 
 
 def introduction(finding: Finding | LiteralFinding, fixed_by: str = "") -> Iterator[Section]:

@@ -1,6 +1,6 @@
 """The Q findings: defects in check and collect of upstream HAMMER2.
 
-This module presents the findings of ``hammer2_spec.upstream.vote`` for the command ``findings`` and the manual. A
+This module presents the findings of ``hammer2_models.upstream.vote`` for the command ``findings`` and the manual. A
 finding is *reached* if upstream's own callers can produce an input that shows it; those are listed first. A fresh
 search uses z3 for the properties of ``cluster_check``, and the explorer for those of ``xop_collect``.
 """
@@ -12,19 +12,20 @@ from typing import Any, Final
 import click
 
 from hammer2_cluster.decisions import VOTES
+from hammer2_models.upstream.vote.advice import GROUPS, HARMED
+from hammer2_models.upstream.vote.calls import Run
+from hammer2_models.upstream.vote.findings import FINDINGS, Finding, Row, property_table
+from hammer2_models.upstream.vote.reach import LONE_MASTER, NOT_REACHED, REACHED, Reach
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 from hammer2_oracle.findings.advice import ONLY_IN_A_SET, when_to_apply
 from hammer2_oracle.findings.entry import Again, Entry, Evidence, Kind, Section
 from hammer2_oracle.findings.real.evidence import of_modelled
-from hammer2_oracle.terminal.words import counted, listed
+from hammer2_oracle.terminal.words import listed
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain, statement
 from hammer2_oracle.vote.timeline import Timeline, timeline
+from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, answer, decision_of, violated
 from hammer2_proofs.upstream.vote.exploration import BOUNDS, explore
-from hammer2_spec.upstream.vote.advice import GROUPS, HARMED
-from hammer2_spec.upstream.vote.calls import Run
-from hammer2_spec.upstream.vote.findings import FINDINGS, Finding, Row, property_table
-from hammer2_spec.upstream.vote.reach import LONE_MASTER, NOT_REACHED, REACHED, Reach
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 REACHED_HEADING: Final = "Reached by the callers in DragonFly BSD f875a8eec7, the most serious first:"
 LONE_MASTER_HAZARD: Final = (
@@ -107,7 +108,7 @@ class _InTheVote(Entry):
         failing = [name for name, case in self.examples.items() if name in violated(case, without)]
         left = [*failing]
         for name in (name for name in failing if name in PROPERTIES["check"]):
-            from hammer2_proofs.engines.smt.obligations import Status, discharge
+            from hammer2_proofs.smt.obligations import Status, discharge
             from hammer2_proofs.upstream.vote.obligations import SIZES, name_of, obligations
 
             for size in SIZES:

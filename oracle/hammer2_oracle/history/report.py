@@ -9,11 +9,12 @@ from collections import Counter
 from operator import attrgetter, countOf
 from typing import Any, Final, NamedTuple
 
-from hammer2_cluster.core.program import quoted
 from hammer2_oracle.history.checker import Verdict
 from hammer2_oracle.history.explanation import Violation
 from hammer2_oracle.history.model import NEVER, History, Operation, Value, events_of, literal
-from hammer2_oracle.terminal.words import counted, shortened
+from hammer2_oracle.terminal.words import shortened
+from hammer2_proofs.support.command_lines import quoted
+from hammer2_proofs.support.words import counted
 
 LISTED: Final = 30
 OUTCOMES: Final = {"ok": "ok", "info": "outcome unknown", "fail": "failed", "mismatch": "found another value"}

@@ -8,12 +8,12 @@ accept copies whose contents differ.
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
+from hammer2_models.upstream.vote import calls
+from hammer2_models.upstream.vote.constants import ECHECK, EDEADLK, EINPROGRESS, EIO, ENOENT, INVALID, OK, PFSBOUNDARY
+from hammer2_models.upstream.vote.repairs import Repairs
 from hammer2_oracle.image.errors import Damage
 from hammer2_oracle.image.pfs import Entry
 from hammer2_oracle.image.tree import Node, Scope
-from hammer2_spec.upstream.vote import calls
-from hammer2_spec.upstream.vote.constants import ECHECK, EDEADLK, EINPROGRESS, EIO, ENOENT, INVALID, OK, PFSBOUNDARY
-from hammer2_spec.upstream.vote.repairs import Repairs
 
 CODES: Final = {
     OK: "OK",

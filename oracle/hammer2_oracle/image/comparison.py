@@ -10,6 +10,8 @@ from dataclasses import dataclass, field
 from itertools import combinations
 from typing import Final, NamedTuple
 
+from hammer2_models.upstream.vote.constants import VOTERS
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM
 from hammer2_oracle.image.ballot import Answer, Copy, look_up
 from hammer2_oracle.image.errors import Damage
 from hammer2_oracle.image.layout import FIRST_INODE
@@ -17,8 +19,6 @@ from hammer2_oracle.image.membership import Membership, membership
 from hammer2_oracle.image.partitions import Location
 from hammer2_oracle.image.pfs import Entry, Lost, Pfs
 from hammer2_oracle.image.reader import Image
-from hammer2_spec.upstream.vote.constants import VOTERS
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM
 
 KINDS: Final = {
     "conflict": "equal tids, different content",

@@ -11,9 +11,9 @@ import stat
 from contextlib import suppress
 from typing import Final
 
-from hammer2_cluster.core.program import quoted
 from hammer2_oracle.image.errors import ImageError
 from hammer2_oracle.image.layout import MAGIC
+from hammer2_proofs.support.command_lines import quoted
 
 PAGE_BYTES: Final = 2**14
 """HAMMER2 packs small blocks of one kind into chunks of this size."""

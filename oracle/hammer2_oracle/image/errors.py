@@ -2,8 +2,8 @@
 
 from dataclasses import dataclass
 
+from hammer2_models.upstream.vote.constants import OK
 from hammer2_oracle.image.layout import KEY_END, Blockref
-from hammer2_spec.upstream.vote.constants import OK
 
 
 class ImageError(Exception):

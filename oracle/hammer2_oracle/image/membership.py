@@ -9,11 +9,11 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from hammer2_models.upstream.vote.constants import MASTER, VOTERS
 from hammer2_oracle.image.errors import ImageError
 from hammer2_oracle.image.pfs import Pfs
 from hammer2_oracle.image.reader import Image
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.upstream.vote.constants import MASTER, VOTERS
+from hammer2_proofs.support.words import counted
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

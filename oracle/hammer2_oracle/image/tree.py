@@ -11,6 +11,7 @@ from enum import Enum
 from functools import lru_cache
 from typing import Final, NamedTuple
 
+from hammer2_models.upstream.vote.constants import EIO
 from hammer2_oracle.image.errors import Damage
 from hammer2_oracle.image.layout import (
     BLOCK_BYTES,
@@ -29,7 +30,6 @@ from hammer2_oracle.image.layout import (
     Inode,
 )
 from hammer2_oracle.image.volume import Volume
-from hammer2_spec.upstream.vote.constants import EIO
 
 DEPTH_LIMIT: Final = 128
 CACHED_TABLES: Final = 128

@@ -9,12 +9,12 @@ from typing import Final, NamedTuple
 
 from hammer2_oracle.operations.record import Trace
 from hammer2_oracle.operations.recorder import record_case
-from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.original.operations import sequences
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, cases, search
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import ACROSS_CALLS, all_but
+from hammer2_proofs.support.words import counted
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.semantics import ACROSS_CALLS, all_but
 
 MAX_BAD: Final = 2
 """The maximum number of injected faults."""

@@ -21,8 +21,8 @@ from hammer2_oracle.operations.replay import check_trace
 from hammer2_oracle.operations.trace_references import require_whole
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
 from hammer2_proofs.support.paths import DATA
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.semantics import Semantics
 
 STORED: Final = DATA / "findings" / "operations.jsonl"
 """One trace for each repair, recorded with all other repairs in force."""

@@ -6,8 +6,8 @@ from typing import Final
 
 from hammer2_cluster.original.modifying import INODE_OP_FLAGS
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.original.breach import flags_text
+from hammer2_proofs.support.words import counted
+from hammer2_spec.breach import flags_text
 from hammer2_spec.vocabulary import (
     BrefFlag,
     BrefType,

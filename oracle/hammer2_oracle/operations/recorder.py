@@ -21,7 +21,7 @@ from hammer2_proofs.original.operations.chain_model import Misuse, Model
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.judge import LoggingRunner
 from hammer2_proofs.original.operations.search import Case, Script
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import Lookup, Resolve
 
 type Any_ = Any

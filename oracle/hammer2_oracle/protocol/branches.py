@@ -12,12 +12,12 @@ from inspect import isfunction
 from types import FunctionType
 from typing import Any, Final
 
+from hammer2_models.replication.protocol.state import State
 from hammer2_oracle.protocol.following import MODULES, WIDE_NUMBERS, Index, Rules, Step, steps
 from hammer2_oracle.protocol.record import Cluster
 from hammer2_oracle.records.branch_coverage import HOOK, Branch, Conditions
+from hammer2_proofs.common.breadth_first import breadth_first
 from hammer2_proofs.replication.protocol.folding import called, folded
-from hammer2_proofs.support.breadth_first import breadth_first
-from hammer2_spec.replication.protocol.state import State
 
 
 class Branches:

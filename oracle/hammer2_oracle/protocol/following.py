@@ -9,11 +9,11 @@ from itertools import product
 from types import FunctionType
 from typing import Any, Final, NamedTuple
 
+from hammer2_models.replication.protocol import failures, reading, resynchronization, sessions, soft, state, writing
+from hammer2_models.replication.protocol.state import State
 from hammer2_oracle.protocol.notation import WIDE, Field, all_fields, field_of
 from hammer2_oracle.protocol.record import Cluster, Event, ProtocolTrace
-from hammer2_proofs.support.rebinding import Name, rebound
-from hammer2_spec.replication.protocol import failures, reading, resynchronization, sessions, soft, state, writing
-from hammer2_spec.replication.protocol.state import State
+from hammer2_proofs.common.rebinding import Name, rebound
 
 MODULES: Final = (state, sessions, writing, failures, resynchronization, reading, soft)
 MAX_STATES: Final = 10_000

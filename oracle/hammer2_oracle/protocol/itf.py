@@ -12,6 +12,15 @@ from typing import Any, Final
 import msgspec
 from msgspec import ValidationError, structs
 
+from hammer2_models.replication.protocol.state import (
+    ALTERNATIVES,
+    MECHANISMS,
+    SEQUENCES,
+    UNLIMITED,
+    Phase,
+    Setup,
+    State,
+)
 from hammer2_oracle.protocol import kind
 from hammer2_oracle.protocol.following import Rules
 from hammer2_oracle.protocol.notation import TIDS, WIDE, Form, all_fields, field_of
@@ -27,7 +36,6 @@ from hammer2_oracle.protocol.record import (
     require_whole,
 )
 from hammer2_oracle.terminal.restrictions import Restriction
-from hammer2_spec.replication.protocol.state import ALTERNATIVES, MECHANISMS, SEQUENCES, UNLIMITED, Phase, Setup, State
 
 ACTION: Final = "action"
 TITLE: Final = re.compile(r"([A-Za-z]+)(?:\(([0-9]{1,9}(?:, [0-9]{1,9})*)\))?")

@@ -24,8 +24,8 @@ from hammer2_oracle.protocol.verdict import (
 )
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, from_the_root
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.original.semantics import Semantics
+from hammer2_proofs.support.words import counted
+from hammer2_spec.semantics import Semantics
 
 WIDTH: Final = 110
 INDENT: Final = "    "

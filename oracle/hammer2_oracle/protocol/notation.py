@@ -12,7 +12,7 @@ from enum import IntEnum
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from hammer2_spec.replication.protocol.state import SEQUENCES, Phase, Setup, State, Sync, mixture, replacement
+from hammer2_models.replication.protocol.state import SEQUENCES, Phase, Setup, State, Sync, mixture, replacement
 
 WIDE: Final = 2**32
 """The number of epochs, and of sequence numbers in each, in traces without ranks."""

@@ -16,11 +16,11 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any, Final, NamedTuple
 
+from hammer2_models.replication.protocol.state import Setup, State
 from hammer2_oracle.protocol.notation import CONTENTS, FORMS, TIDS, plain
-from hammer2_spec.replication.protocol.state import Setup, State
 
 Function = Callable[..., Any]
-SPECIFICATION: Final = "hammer2_spec.replication.protocol."
+SPECIFICATION: Final = "hammer2_models.replication.protocol."
 OPPOSITE: Final[Mapping[type[ast.cmpop], str]] = {
     ast.Eq: "!=", ast.NotEq: "==", ast.Lt: ">=", ast.GtE: "<", ast.Gt: "<=", ast.LtE: ">",
     ast.In: "not in", ast.NotIn: "in", ast.Is: "is not", ast.IsNot: "is",

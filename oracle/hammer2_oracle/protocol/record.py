@@ -9,10 +9,10 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta, Struct, ValidationError
 
+from hammer2_models.replication.protocol.model import protocol
+from hammer2_models.replication.protocol.state import MECHANISMS, UNLIMITED, Setup, State
+from hammer2_models.transition_system import Model
 from hammer2_oracle.protocol.notation import Field, field_of
-from hammer2_spec.replication.protocol.model import protocol
-from hammer2_spec.replication.protocol.state import MECHANISMS, UNLIMITED, Setup, State
-from hammer2_spec.transition_system import Model
 
 MOST: Final = 64
 """The maximum number of masters, of slaves and of clients."""

@@ -15,14 +15,14 @@ from typing import Any, Final, Literal, NamedTuple
 
 from msgspec.structs import replace
 
+from hammer2_models.replication.protocol.state import State
 from hammer2_oracle.protocol.branches import Branches
 from hammer2_oracle.protocol.following import Index, Rules, follow, title
 from hammer2_oracle.protocol.record import Cluster, Event, ProtocolTrace
 from hammer2_oracle.protocol.stories import STORIES
 from hammer2_oracle.protocol.walks import event, walk
 from hammer2_oracle.records.branch_coverage import Branch
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.replication.protocol.state import State
+from hammer2_proofs.support.words import counted
 
 CLUSTERS: Final[dict[str, Cluster]] = {
     "one client": Cluster(masters=3, writes=8),

@@ -1,6 +1,6 @@
 """Scripted scenarios for states that random walks rarely reach. Most are shortest traces from the explorer.
 
-``scenarios`` turns them into test vectors. A script lists actions of ``hammer2_spec.replication.protocol`` with the
+``scenarios`` turns them into test vectors. A script lists actions of ``hammer2_models.replication.protocol`` with the
 numbers of their clients and nodes: in ``Deliver(0,1)``, client 0 delivers its write to node 1.
 """
 
@@ -8,9 +8,9 @@ import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from hammer2_models.replication.protocol.state import State
 from hammer2_oracle.protocol.following import Index, Rules
 from hammer2_oracle.protocol.record import Cluster
-from hammer2_spec.replication.protocol.state import State
 
 WRITE: Final = "Begin(0) Deliver(0,0) Deliver(0,1) Flush(0) Flush(1) Acknowledge(0)"
 BACK: Final = "Disconnect(2) Reconnect(2) SyncBegin(0,2)"

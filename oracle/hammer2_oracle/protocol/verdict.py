@@ -9,12 +9,12 @@ differs.
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from hammer2_models.replication.protocol.state import State
 from hammer2_oracle.protocol.following import Index, Rules, Stop, title
 from hammer2_oracle.protocol.notation import plain
 from hammer2_oracle.protocol.reasons import why
 from hammer2_oracle.protocol.record import Event, ProtocolTrace
 from hammer2_oracle.records.kinds import Difference
-from hammer2_spec.replication.protocol.state import State
 
 LISTED: Final = 40
 """The maximum number of enabled actions to list."""

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from random import Random
 from typing import Final
 
+from hammer2_models.replication.protocol.state import State
 from hammer2_oracle.protocol.following import Index, Rules
 from hammer2_oracle.protocol.record import Event
-from hammer2_spec.replication.protocol.state import State
 
 FAULTS: Final = 6
 """About one step in this many is a fault."""

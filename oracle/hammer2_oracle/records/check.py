@@ -11,15 +11,15 @@ from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple, Protocol, cast
 
 from hammer2_cluster.decisions import SYNC, VOTES, Decision, Vote
+from hammer2_models.upstream.sync import repairs as of_sync
+from hammer2_models.upstream.vote import repairs as of_vote
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, read_records
 from hammer2_oracle.records.reading import Lines, Unreadable
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, left_out, restricted
-from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.support.garbage import rare_garbage_collection
+from hammer2_proofs.common.garbage import rare_garbage_collection
 from hammer2_proofs.support.status import ExitStatus, worst
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
-from hammer2_spec.upstream.sync import repairs as of_sync
-from hammer2_spec.upstream.vote import repairs as of_vote
+from hammer2_proofs.support.words import counted
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 
 type Repairs = of_vote.Repairs | of_sync.Repairs
 

@@ -11,15 +11,15 @@ from functools import cache
 from typing import Final
 
 from hammer2_cluster.upstream.sync.thread import synchronize
+from hammer2_models.upstream.sync.findings import Finding
+from hammer2_models.upstream.sync.notation import code_name, entry_text, event_text, inode_name, tree_lines
+from hammer2_models.upstream.sync.repairs import Repairs
+from hammer2_models.upstream.sync.runs import Case, LogEntry
+from hammer2_models.upstream.vote.constants import ENOENT, MASTER, OK
 from hammer2_oracle.sync.records import DECODER, SyncRecord
 from hammer2_proofs.support.paths import DATA
 from hammer2_proofs.upstream.sync.examples import evidence
 from hammer2_proofs.upstream.sync.worlds import with_limit
-from hammer2_spec.upstream.sync.findings import Finding
-from hammer2_spec.upstream.sync.notation import code_name, entry_text, event_text, inode_name, tree_lines
-from hammer2_spec.upstream.sync.repairs import Repairs
-from hammer2_spec.upstream.sync.runs import Case, LogEntry
-from hammer2_spec.upstream.vote.constants import ENOENT, MASTER, OK
 
 STORED: Final = DATA / "findings" / "sync.jsonl"
 SHOWN: Final = 12

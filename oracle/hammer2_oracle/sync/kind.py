@@ -15,12 +15,12 @@ from hammer2_cluster.decisions import SYNC
 from hammer2_cluster.upstream.sync.chains import Chain
 from hammer2_cluster.upstream.sync.host import Halt, Host
 from hammer2_cluster.upstream.sync.thread import synchronize
+from hammer2_models.upstream.sync.notation import entry_text
+from hammer2_models.upstream.sync.repairs import Repairs
+from hammer2_models.upstream.sync.runs import Case, Outcome, Tree
 from hammer2_oracle.records.kinds import Difference, RecordKind, Undecided, from_the_root
 from hammer2_oracle.sync.records import SyncRecord, decode, row_of
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
-from hammer2_spec.upstream.sync.notation import entry_text
-from hammer2_spec.upstream.sync.repairs import Repairs
-from hammer2_spec.upstream.sync.runs import Case, Outcome, Tree
 
 OVERRUN: Final = 100_000
 """The reference is stopped when its log is this much longer than the record's, which bounds time and memory."""

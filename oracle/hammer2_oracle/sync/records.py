@@ -10,11 +10,11 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 from msgspec.structs import astuple
 
+from hammer2_models.upstream.sync.assumptions import enough_requests
+from hammer2_models.upstream.sync.runs import DATA, DIRENT, QUEUE, Case, End, Event, LogEntry, Outcome, Tree
+from hammer2_models.upstream.vote.constants import INODE, TOP
 from hammer2_oracle.decision.record import I32, U8, U32, SlotIndex, Tid
 from hammer2_oracle.vote.records import Strict
-from hammer2_spec.upstream.sync.assumptions import enough_requests
-from hammer2_spec.upstream.sync.runs import DATA, DIRENT, QUEUE, Case, End, Event, LogEntry, Outcome, Tree
-from hammer2_spec.upstream.vote.constants import INODE, TOP
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 MAX_DEPTH: Final = 32

@@ -11,15 +11,15 @@ from typing import Any, Final
 
 from msgspec import UNSET
 
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.sync import properties
+from hammer2_models.upstream.sync.assumptions import broken_assumptions, enough_requests
+from hammer2_models.upstream.sync.definitions import chains, falsely_certified, goal, own
+from hammer2_models.upstream.sync.runs import History, Moment, Outcome, Path, Tree
+from hammer2_models.upstream.vote.constants import OK
 from hammer2_oracle.records.kinds import Difference, Undecided
 from hammer2_oracle.sync import kind
 from hammer2_oracle.sync.records import RESULT_DECODER, SyncResult, decode, row_of
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.sync import properties
-from hammer2_spec.upstream.sync.assumptions import broken_assumptions, enough_requests
-from hammer2_spec.upstream.sync.definitions import chains, falsely_certified, goal, own
-from hammer2_spec.upstream.sync.runs import History, Moment, Outcome, Path, Tree
-from hammer2_spec.upstream.vote.constants import OK
 
 OF_THE_END: Final = (properties.the_thread_never_panics, properties.the_thread_never_hangs, properties.every_pass_ends)
 OF_THE_CHANGES: Final = (

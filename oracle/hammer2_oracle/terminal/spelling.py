@@ -9,7 +9,7 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.core.program import quoted
+from hammer2_proofs.support.command_lines import quoted
 
 _KEY: Final = "hammer2_oracle.semantics"
 _IN_A_COMMAND: Final = re.compile(r"(\b(?:resolve|prove|check|conform|explore) (?:\S+ )*?--semantics )(\S+)")

@@ -3,8 +3,6 @@
 from collections.abc import Sequence
 from typing import Final
 
-from hammer2_proofs.support.words import counted as counted  # noqa: PLC0414 - the proofs need it too
-
 LONGEST: Final = 600
 """The maximum length of a message."""
 

@@ -20,7 +20,7 @@ from hammer2_oracle.operations.results import CONTRACT
 from hammer2_oracle.vectors.branches import every_way, reasons
 from hammer2_proofs.original.operations.probes import Way, note_ways
 from hammer2_proofs.support.isolation import in_subprocess
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

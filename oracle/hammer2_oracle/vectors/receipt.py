@@ -5,11 +5,11 @@ from pathlib import Path
 
 import msgspec
 
-from hammer2_cluster.core.program import from_here
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.restrictions import Restriction, restricted, show_restrictions
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.vectors.manifest import Receipt, differences, restrictions
+from hammer2_proofs.support.command_lines import from_here
 from hammer2_proofs.support.status import ExitStatus
 
 

@@ -31,9 +31,9 @@ from hammer2_oracle.vectors.branches import decision_branches, operation_branche
 from hammer2_oracle.vectors.covering_traces import adding_branches, single_steps
 from hammer2_proofs.original.operations.chain_model import AFTER_A_FAILED_WRITE
 from hammer2_proofs.original.operations.search import Script
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag
+from hammer2_spec.vote.configuration import FOREIGN, Configuration, Outcome
 
 type Kind = Literal["resolve vector", "operation trace", "protocol trace"]
 PRIME: Final = 23

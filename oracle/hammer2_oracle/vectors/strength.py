@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
-import hammer2_spec.original.decision.resolve
+import hammer2_spec.vote.resolve
 from hammer2_oracle.decision.record import Vector
 from hammer2_oracle.decision.rules import broken
 from hammer2_proofs.engines.mutation.driver import measure
@@ -16,8 +16,8 @@ from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.engines.mutation.score import Judgement, MutationScore, Outcome
 from hammer2_proofs.original.operations.probes import text_of
 from hammer2_proofs.original.operations.specialised import Code
-from hammer2_spec.original.decision.configuration import Configuration, Verdict
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.configuration import Configuration, Verdict
 
 LOOKED_AT: Final = 10
 """The number of killing vectors for which the violated properties are determined."""
@@ -29,14 +29,14 @@ def strength(vectors: Sequence[Vector], semantics: Semantics, every: int = 1, pr
     A survivor may be equivalent to the specification.
     """
     asked = [(vector.configuration, vector.answer) for vector in vectors]
-    code = Code({"resolve": text_of(hammer2_spec.original.decision.resolve)}, semantics, ["resolve"])
+    code = Code({"resolve": text_of(hammer2_spec.vote.resolve)}, semantics, ["resolve"])
 
     def judge(mutant: Mutant) -> Judgement:
         wrong = list(islice(_differing(mutant, asked, semantics), LOOKED_AT))
         violated = {name for answer in wrong for name in _violated_properties(*answer)}
         return Judgement(Outcome.KILLED if wrong else Outcome.SURVIVED, tuple(violated))
 
-    mutants = mutate(hammer2_spec.original.decision.resolve)[::every]
+    mutants = mutate(hammer2_spec.vote.resolve)[::every]
     chosen = [mutant for mutant in mutants if code.is_changed_by("resolve", mutant.function, mutant.text)]
     return measure(chosen, judge, processes)
 
@@ -53,7 +53,7 @@ def _differing(
     mutant: Mutant, asked: Sequence[tuple[Configuration, tuple[object, ...]]], semantics: Semantics
 ) -> Iterator[tuple[Configuration, Verdict, Verdict | None]]:
     """Yield each input on which a mutant differs, with both results. Its result is None if it raises."""
-    right = hammer2_spec.original.decision.resolve.resolve
+    right = hammer2_spec.vote.resolve.resolve
     try:
         decide = load(mutant).resolve
     except Exception:  # noqa: BLE001 - a mutant may raise anything

@@ -19,7 +19,7 @@ from hammer2_proofs.original.operations.probes import Way, modules, replace, tex
 from hammer2_proofs.original.operations.search import Case
 from hammer2_proofs.original.operations.specialised import functions_of
 from hammer2_proofs.support.isolation import Died, in_subprocess
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 
 CASE_SECONDS = 5
 """The CPU limit for the search of the invariant that a killed mutant violates."""

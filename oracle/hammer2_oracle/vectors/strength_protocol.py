@@ -12,16 +12,16 @@ from itertools import islice
 from types import FunctionType
 from typing import Final
 
+from hammer2_models.replication.protocol.state import State
+from hammer2_models.transition_system import name_in_words
 from hammer2_oracle.protocol.branches import Branches
 from hammer2_oracle.protocol.following import MODULES, WIDE_NUMBERS, Index, Rules, follow, steps
 from hammer2_oracle.protocol.record import ProtocolTrace
+from hammer2_proofs.common.rebinding import Name
 from hammer2_proofs.engines.mutation.driver import measure
 from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
 from hammer2_proofs.engines.mutation.score import Judgement, MutationScore, Outcome
 from hammer2_proofs.replication.protocol.folding import shape
-from hammer2_proofs.support.rebinding import Name
-from hammer2_spec.replication.protocol.state import State
-from hammer2_spec.transition_system import name_in_words
 
 NO_RULES: Final = (
     *("fault_possible", "few_epochs", "epochs_in_use", "after_fault"),

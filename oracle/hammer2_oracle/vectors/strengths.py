@@ -11,7 +11,7 @@ from hammer2_oracle.vectors import strength_operations, strength_protocol
 from hammer2_oracle.vectors.sets import Part
 from hammer2_oracle.vectors.strength import strength
 from hammer2_proofs.engines.mutation.score import MutationScore
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 
 
 def strengths(parts: Sequence[Part], semantics: Semantics, every: int, processes: int) -> dict[str, MutationScore]:

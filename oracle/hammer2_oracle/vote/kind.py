@@ -9,13 +9,13 @@ from typing import Final
 
 import msgspec
 
+from hammer2_models.upstream.vote.notation import code_name
+from hammer2_models.upstream.vote.repairs import UPSTREAM, Repairs
 from hammer2_oracle.records.kinds import Difference, RecordKind, from_the_root
 from hammer2_oracle.vote.explanation import command_line, differences, draw, draw_differences
 from hammer2_oracle.vote.records import CheckRecord, CollectedRow, CollectRecord, DoneRow, EndRow, FeedRow, SlotRow
 from hammer2_oracle.vote.restrictions import BY_LABEL
 from hammer2_proofs.upstream.vote.evaluation import answer
-from hammer2_spec.upstream.vote.notation import code_name
-from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
 
 CONTEXT: Final = 12
 """The most events to show before a difference."""

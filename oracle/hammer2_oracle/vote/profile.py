@@ -13,6 +13,11 @@ from collections.abc import Callable, Iterator
 from random import Random
 from typing import Final, NamedTuple
 
+from hammer2_models.upstream.vote.calls import Call, Collected, Entry, Result, Run
+from hammer2_models.upstream.vote.check import FLAG_PROPERTIES
+from hammer2_models.upstream.vote.collect import in_one_batch
+from hammer2_models.upstream.vote.constants import MASTER, NULL, SUPROOT, VOTERS
+from hammer2_models.upstream.vote.repairs import UPSTREAM, Repairs
 from hammer2_oracle.records.kinds import Difference
 from hammer2_oracle.terminal.restrictions import Restriction
 from hammer2_oracle.vote import references
@@ -32,11 +37,6 @@ from hammer2_proofs.upstream.vote.evaluation import (
     violated_by,
 )
 from hammer2_proofs.upstream.vote.patterns import fits_the_rings, late_failures, patterns, until_it_ends
-from hammer2_spec.upstream.vote.calls import Call, Collected, Entry, Result, Run
-from hammer2_spec.upstream.vote.check import FLAG_PROPERTIES
-from hammer2_spec.upstream.vote.collect import in_one_batch
-from hammer2_spec.upstream.vote.constants import MASTER, NULL, SUPROOT, VOTERS
-from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
 
 ONE_NODE_FIELDS: Final = ("code", "error", "focus", "key")
 

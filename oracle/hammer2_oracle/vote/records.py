@@ -10,12 +10,12 @@ from typing import Annotated, Any, Final, Literal
 from msgspec import UNSET, Meta, Struct, UnsetType
 from msgspec.structs import astuple
 
+from hammer2_models.upstream.vote.calls import Call, Chain, Collected, Entry, Event, Result, Run, Slot
+from hammer2_models.upstream.vote.constants import PFSBOUNDARY, TOP
+from hammer2_models.upstream.vote.notation import code_name
 from hammer2_oracle.decision.record import I32, U8, U32, SlotIndex, Tid
-from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.references import Counted
-from hammer2_spec.upstream.vote.calls import Call, Chain, Collected, Entry, Event, Result, Run, Slot
-from hammer2_spec.upstream.vote.constants import PFSBOUNDARY, TOP
-from hammer2_spec.upstream.vote.notation import code_name
+from hammer2_proofs.support.words import counted
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 type Bit = Annotated[int, Meta(ge=0, le=1)]

@@ -9,11 +9,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from hammer2_cluster.upstream import xop
+from hammer2_models.upstream.vote.calls import Collected, Run
+from hammer2_models.upstream.vote.constants import EINPROGRESS, OK, TOP
+from hammer2_models.upstream.vote.repairs import Repairs
 from hammer2_oracle.records.kinds import Difference
 from hammer2_proofs.upstream.vote.evaluation import Answers
-from hammer2_spec.upstream.vote.calls import Collected, Run
-from hammer2_spec.upstream.vote.constants import EINPROGRESS, OK, TOP
-from hammer2_spec.upstream.vote.repairs import Repairs
 
 RELEASED, HELD = "passed_chains_are_released", "chains_in_use_are_held"
 PROPERTIES: Final = {

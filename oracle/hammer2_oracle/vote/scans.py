@@ -7,10 +7,10 @@ of events. A port whose queues grow has extra code, which only scans longer than
 
 from collections.abc import Iterator, Sequence
 
+from hammer2_models.upstream.vote.calls import COLLECT, Chain, Collected, Entry, Event, Run
+from hammer2_models.upstream.vote.constants import EINPROGRESS, EIO, ENOENT, MASTER, SLAVE
 from hammer2_proofs.upstream.vote.evaluation import Answers
 from hammer2_proofs.upstream.vote.patterns import RING
-from hammer2_spec.upstream.vote.calls import COLLECT, Chain, Collected, Entry, Event, Run
-from hammer2_spec.upstream.vote.constants import EINPROGRESS, EIO, ENOENT, MASTER, SLAVE
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

@@ -2,11 +2,11 @@
 
 from typing import NamedTuple
 
+from hammer2_models.upstream.vote.calls import Collected, Event, Run
+from hammer2_models.upstream.vote.constants import OK, TOP, WAITALL
+from hammer2_models.upstream.vote.notation import code_name
 from hammer2_proofs.upstream.vote.evaluation import Answers
-from hammer2_spec.original.decision.notation import type_name
-from hammer2_spec.upstream.vote.calls import Collected, Event, Run
-from hammer2_spec.upstream.vote.constants import OK, TOP, WAITALL
-from hammer2_spec.upstream.vote.notation import code_name
+from hammer2_spec.vote.notation import type_name
 
 
 class Timeline(NamedTuple):

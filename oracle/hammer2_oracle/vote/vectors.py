@@ -10,14 +10,14 @@ from typing import Final
 
 import msgspec
 
+from hammer2_models.upstream.vote.calls import Call, Chain, Collected, Event, Slot
+from hammer2_models.upstream.vote.constants import EINPROGRESS
+from hammer2_models.upstream.vote.repairs import describe
 from hammer2_oracle.terminal.restrictions import Restriction, closing_lines
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import record_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.upstream.vote.evaluation import Answers, Case
-from hammer2_spec.upstream.vote.calls import Call, Chain, Collected, Event, Slot
-from hammer2_spec.upstream.vote.constants import EINPROGRESS
-from hammer2_spec.upstream.vote.repairs import describe
 
 RANDOM_CASES: Final = {"check": 2000, "collect": 200}
 OF_A_TABLE: Final = {"check": [], "collect": [Restriction("reference counts are not checked")]}

@@ -6,7 +6,8 @@ from typing import Any, Final
 from crosshair import NoTracing
 
 from hammer2_plain.structures import Blockref, Chain, Cluster, Pfs
-from hammer2_proofs.engines.symbolic.members import (
+from hammer2_proofs.contracts.layers import Layers
+from hammer2_proofs.symbolic.members import (
     CLUSTER_FLAG_BITS,
     Choices,
     assign,
@@ -14,7 +15,6 @@ from hammer2_proofs.engines.symbolic.members import (
     chain_fields,
     cluster_fields,
 )
-from hammer2_proofs.plain.contracts.layers import Layers
 from hammer2_spec.vocabulary import INODE_BYTES, TID_MAX, BrefFlag, BrefType, ClusterFlag, Error, PfsType
 
 ANY_COUNT: Final = 2**31 - 1

@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from hammer2_plain.structures import Cluster, Inode
-from hammer2_proofs.engines.symbolic.words import WORD_BITS
-from hammer2_proofs.plain.contracts.arguments import State, World
+from hammer2_proofs.contracts.arguments import State, World
+from hammer2_proofs.symbolic.words import WORD_BITS
 from hammer2_spec.vocabulary import (
     NMASTERS_MAX,
     BrefFlag,

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from hammer2_plain import failures, locking
 from hammer2_plain.structures import BLANK, Blockref, Chain, Cluster, Inode, Iocb, Item, Pfs
-from hammer2_proofs.engines.symbolic.members import Choices
+from hammer2_proofs.symbolic.members import Choices
 from hammer2_spec.vocabulary import INODE_BYTES, TID_MAX, BrefType, ChainFlag, ClusterFlag, Error, Resolve
 
 ID_BYTES = 16

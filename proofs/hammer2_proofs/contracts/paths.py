@@ -12,14 +12,14 @@ from crosshair.options import DEFAULT_OPTIONS
 from crosshair.statespace import RootNode, StateSpace, VerificationStatus, context_statespace
 
 from hammer2_plain.structures import Cluster
-from hammer2_proofs.engines.symbolic.members import Choices, Symbolic
-from hammer2_proofs.plain.blame import refuse_a_lacking_call
-from hammer2_proofs.plain.contracts.arguments import World
-from hammer2_proofs.plain.contracts.cases import Case
-from hammer2_proofs.plain.contracts.checkers import check, values_of, violated
-from hammer2_proofs.plain.finding import Finding, Verdict
-from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.contracts.arguments import World
+from hammer2_proofs.contracts.cases import Case
+from hammer2_proofs.contracts.checkers import check, values_of, violated
+from hammer2_proofs.port.blame import refuse_a_lacking_call
+from hammer2_proofs.port.finding import Finding, Verdict
+from hammer2_proofs.port.folder import Port
 from hammer2_proofs.support.broken_rule import rule_broken_by
+from hammer2_proofs.symbolic.members import Choices, Symbolic
 from hammer2_spec.vocabulary import PfsType
 
 SECONDS: Final = 90

@@ -9,16 +9,16 @@ from dataclasses import dataclass
 from itertools import product
 from typing import Any, Final, NamedTuple
 
-from hammer2_proofs.engines.interpreter.circuit import Condition, Model, Undecided, both, plainest, solve
-from hammer2_proofs.engines.interpreter.runs import Ending
-from hammer2_proofs.engines.interpreter.values import Value, concrete
-from hammer2_proofs.plain.induction.states import Template
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.invariant import check_invariant
-from hammer2_proofs.plain.sequences.media import DIRECTORIES, KINDS
+from hammer2_proofs.induction.states import Template
+from hammer2_proofs.interpreter.circuit import Condition, Model, Undecided, both, plainest, solve
+from hammer2_proofs.interpreter.runs import Ending
+from hammer2_proofs.interpreter.values import Value, concrete
 from hammer2_proofs.plain.sequences.program import ROLES, Broken, Plan, Program, Run, Step, broken_by, drawn
 from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.support.options import DEFAULT_SEED
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.invariant import check_invariant
+from hammer2_proofs.theorem.media import DIRECTORIES, KINDS
 from hammer2_spec.vocabulary import KEY_MAX
 
 UNLOCK = (Step("unlock"), Step("unlock_directory"))
@@ -34,7 +34,7 @@ SEQUELS = (
 """A step may break only the invariant. One of these may then break the theorem."""
 RESTORE_THE_STEP: Final = (
     "Change the copy so that this step keeps that rule from this state too. "
-    "If no program can reach the state, add the reason to hammer2_proofs/plain/sequences/invariant.py."
+    "If no program can reach the state, add the reason to hammer2_proofs/theorem/invariant.py."
 )
 RESTORE_THE_STATE: Final = (
     "The proof does not follow this state. Restore it before the operation returns. "

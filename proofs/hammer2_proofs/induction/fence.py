@@ -3,11 +3,11 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from hammer2_proofs.engines.interpreter.values import Method, Value
-from hammer2_proofs.plain.blame import lacking_call, unfit_call
-from hammer2_proofs.plain.folder import Port
-from hammer2_proofs.plain.induction.quorums import Counting
-from hammer2_proofs.plain.sequences.nodes import CALLS, Nodes
+from hammer2_proofs.induction.quorums import Counting
+from hammer2_proofs.interpreter.values import Method, Value
+from hammer2_proofs.port.blame import lacking_call, unfit_call
+from hammer2_proofs.port.folder import Port
+from hammer2_proofs.theorem.nodes import CALLS, Nodes
 
 
 class Fenced(Counting):

@@ -14,13 +14,13 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from hammer2_plain import failures, healing
-from hammer2_proofs.engines.interpreter.circuit import Condition
-from hammer2_proofs.engines.interpreter.runs import Refusal
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import Value, options
-from hammer2_proofs.plain.induction.fence import Fenced
-from hammer2_proofs.plain.sequences import progress
-from hammer2_proofs.plain.sequences.progress import Outline
+from hammer2_proofs.induction.fence import Fenced
+from hammer2_proofs.interpreter.circuit import Condition
+from hammer2_proofs.interpreter.runs import Refusal
+from hammer2_proofs.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.values import Value, options
+from hammer2_proofs.theorem import progress
+from hammer2_proofs.theorem.progress import Outline
 
 BY_ITSELF: Final = "heal makes a change by itself; leave that to store, resync, mount or read_roots of failures.py"
 IN_PLACE: Final = (

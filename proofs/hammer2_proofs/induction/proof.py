@@ -15,7 +15,12 @@ from functools import partial
 from typing import Any, Final
 
 from hammer2_plain import marks, vote
-from hammer2_proofs.engines.interpreter.circuit import (
+from hammer2_proofs.induction.counterexample import Chance, Counterexample
+from hammer2_proofs.induction.fence import Fenced
+from hammer2_proofs.induction.parts import InParts
+from hammer2_proofs.induction.quorums import a_lemma_fails
+from hammer2_proofs.induction.states import Family, Template
+from hammer2_proofs.interpreter.circuit import (
     TRUE,
     Condition,
     Inquiry,
@@ -23,21 +28,16 @@ from hammer2_proofs.engines.interpreter.circuit import (
     either,
     solve,
 )
-from hammer2_proofs.engines.interpreter.runs import Ending, Refusal
-from hammer2_proofs.engines.interpreter.shape import misfits
-from hammer2_proofs.engines.interpreter.values import Items, Value, adopted, boolean
-from hammer2_proofs.engines.interpreter.visits import Statement, Visits, reached
-from hammer2_proofs.plain.folder import Port
-from hammer2_proofs.plain.induction.counterexample import Chance, Counterexample
-from hammer2_proofs.plain.induction.fence import Fenced
-from hammer2_proofs.plain.induction.parts import InParts
-from hammer2_proofs.plain.induction.quorums import a_lemma_fails
-from hammer2_proofs.plain.induction.states import Family, Template
-from hammer2_proofs.plain.sequences import liveness
-from hammer2_proofs.plain.sequences.invariant import check_invariant
-from hammer2_proofs.plain.sequences.nodes import Nodes
-from hammer2_proofs.plain.sequences.steps import PARAMETERS, STEPS, is_possible
-from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_proofs.interpreter.runs import Ending, Refusal
+from hammer2_proofs.interpreter.shape import misfits
+from hammer2_proofs.interpreter.values import Items, Value, adopted, boolean
+from hammer2_proofs.interpreter.visits import Statement, Visits, reached
+from hammer2_proofs.port.folder import Port
+from hammer2_proofs.theorem import liveness
+from hammer2_proofs.theorem.invariant import check_invariant
+from hammer2_proofs.theorem.nodes import Nodes
+from hammer2_proofs.theorem.steps import PARAMETERS, STEPS, is_possible
+from hammer2_proofs.theorem.theorem import Client
 
 START: Final = "start"
 NO_CHANGE: Final = "a change during a check of the theorem; let this function only read"

@@ -7,11 +7,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import combinations, product
 from typing import Any
 
-from hammer2_proofs.engines.interpreter.circuit import Condition, both, either, implies
-from hammer2_proofs.engines.interpreter.messages import Counters, Messages
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import Value, at_least, kind_of
-from hammer2_proofs.plain.sequences import theorem
+from hammer2_proofs.interpreter.circuit import Condition, both, either, implies
+from hammer2_proofs.interpreter.messages import Counters, Messages
+from hammer2_proofs.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.values import Value, at_least, kind_of
+from hammer2_proofs.theorem import theorem
 
 type Slots = Sequence[Condition]
 

@@ -7,11 +7,11 @@ from enum import Enum
 from typing import Any, Final
 
 from hammer2_plain.structures import Blockref, Chain, Cluster, Item
-from hammer2_proofs.engines.interpreter.circuit import Condition, atom, both, either, implies
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import Bytes, Number, Value, adopted, new_set, options
-from hammer2_proofs.plain.sequences.chains import FRONT, OP_FLAGS
-from hammer2_proofs.plain.sequences.media import (
+from hammer2_proofs.interpreter.circuit import Condition, atom, both, either, implies
+from hammer2_proofs.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.values import Bytes, Number, Value, adopted, new_set, options
+from hammer2_proofs.theorem.chains import FRONT, OP_FLAGS
+from hammer2_proofs.theorem.media import (
     DIRECTORIES,
     EMPTY,
     EPOCH,
@@ -25,8 +25,8 @@ from hammer2_proofs.plain.sequences.media import (
     Record,
     State,
 )
-from hammer2_proofs.plain.sequences.nodes import Nodes
-from hammer2_proofs.plain.sequences.theorem import Certainty, Client
+from hammer2_proofs.theorem.nodes import Nodes
+from hammer2_proofs.theorem.theorem import Certainty, Client
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, ChainFlag, ClusterFlag, Error, PfsType
 
 TYPES: Final = sorted({kind.type for kind in KINDS.values()})

@@ -8,7 +8,7 @@ from typing import Final
 
 import z3
 
-from hammer2_proofs.engines.smt.obligations import Z3Options, search
+from hammer2_proofs.smt.obligations import Z3Options, search
 
 type Condition = int
 TRUE: Final[Condition] = 1

@@ -7,7 +7,7 @@ from functools import lru_cache
 from types import FunctionType, NoneType
 from typing import Final, NamedTuple
 
-from hammer2_proofs.engines.interpreter.values import CODE
+from hammer2_proofs.interpreter.values import CODE
 
 
 @dataclass(frozen=True)

@@ -8,10 +8,10 @@ from functools import partial
 from itertools import zip_longest
 from typing import Any, Final
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, atom, both, either, implies, same
-from hammer2_proofs.engines.interpreter.classes import is_plain
-from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Runs
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, atom, both, either, implies, same
+from hammer2_proofs.interpreter.classes import is_plain
+from hammer2_proofs.interpreter.runs import SET_ORDER, Runs
+from hammer2_proofs.interpreter.values import (
     CONSTANT,
     NUMBERS,
     SETS,

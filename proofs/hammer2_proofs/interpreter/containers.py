@@ -3,10 +3,10 @@
 import operator
 from functools import partial
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either
-from hammer2_proofs.engines.interpreter.comparisons import Comparisons
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both, either
+from hammer2_proofs.interpreter.comparisons import Comparisons
+from hammer2_proofs.interpreter.values import (
     CONSTANT,
     NUMBERS,
     Bytes,

@@ -13,12 +13,12 @@ from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import Final
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either, given
-from hammer2_proofs.engines.interpreter.classes import is_constant
-from hammer2_proofs.engines.interpreter.objects import Objects
-from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Refusal
-from hammer2_proofs.engines.interpreter.source import names_bound_by
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both, either, given
+from hammer2_proofs.interpreter.classes import is_constant
+from hammer2_proofs.interpreter.objects import Objects
+from hammer2_proofs.interpreter.runs import SET_ORDER, Refusal
+from hammer2_proofs.interpreter.source import names_bound_by
+from hammer2_proofs.interpreter.values import (
     Collection,
     Items,
     Method,

@@ -10,13 +10,13 @@ from typing import Any, Final
 
 import icontract
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE
-from hammer2_proofs.engines.interpreter.expressions import UNBOUND, is_one_of
-from hammer2_proofs.engines.interpreter.runs import Frame, Refusal, Stop
-from hammer2_proofs.engines.interpreter.source import body_of
-from hammer2_proofs.engines.interpreter.statements import Statements
-from hammer2_proofs.engines.interpreter.values import Method, Value
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE
+from hammer2_proofs.interpreter.expressions import UNBOUND, is_one_of
+from hammer2_proofs.interpreter.runs import Frame, Refusal, Stop
+from hammer2_proofs.interpreter.source import body_of
+from hammer2_proofs.interpreter.statements import Statements
+from hammer2_proofs.interpreter.values import Method, Value
 
 CHECKER: Final = icontract.require(lambda: True, enabled=True)(lambda: None).__code__
 """The code that all functions with contracts share."""

@@ -5,10 +5,10 @@ from collections.abc import Callable
 from functools import partial, reduce
 from typing import Final
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either
-from hammer2_proofs.engines.interpreter.operators import Operators
-from hammer2_proofs.engines.interpreter.runs import SET_ORDER
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both, either
+from hammer2_proofs.interpreter.operators import Operators
+from hammer2_proofs.interpreter.runs import SET_ORDER
+from hammer2_proofs.interpreter.values import (
     NUMBERS,
     SETS,
     Bytes,

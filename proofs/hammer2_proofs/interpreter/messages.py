@@ -14,11 +14,11 @@ from functools import partial
 from types import NoneType
 from typing import Any, Final
 
-from hammer2_proofs.engines.interpreter.circuit import Condition
-from hammer2_proofs.engines.interpreter.comparisons import Relation
-from hammer2_proofs.engines.interpreter.interpreter import Interpreter
-from hammer2_proofs.engines.interpreter.operators import Operator
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter.circuit import Condition
+from hammer2_proofs.interpreter.comparisons import Relation
+from hammer2_proofs.interpreter.interpreter import Interpreter
+from hammer2_proofs.interpreter.operators import Operator
+from hammer2_proofs.interpreter.values import (
     CONSTANT,
     NUMBERS,
     Method,

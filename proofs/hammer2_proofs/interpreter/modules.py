@@ -13,9 +13,9 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final, NamedTuple, NoReturn
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.limits import Refused
-from hammer2_proofs.engines.interpreter.source import parsed
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.limits import Refused
+from hammer2_proofs.interpreter.source import parsed
 
 CONTRACTS: Final = ("icontract.require", "icontract.ensure", "icontract.snapshot")
 LIBRARY: Final = {

@@ -8,9 +8,9 @@ from functools import partial
 from types import FunctionType, ModuleType
 from typing import Any, Final
 
-from hammer2_proofs.engines.interpreter.classes import is_constant, is_generated, is_key, is_plain
-from hammer2_proofs.engines.interpreter.library import Library
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter.classes import is_constant, is_generated, is_key, is_plain
+from hammer2_proofs.interpreter.library import Library
+from hammer2_proofs.interpreter.values import (
     Bytes,
     Collection,
     Method,

@@ -7,11 +7,11 @@ from typing import Any, Final
 
 import z3
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import FALSE, Condition, atom, both, either, same
-from hammer2_proofs.engines.interpreter.comparisons import aligned
-from hammer2_proofs.engines.interpreter.containers import Containers
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.circuit import FALSE, Condition, atom, both, either, same
+from hammer2_proofs.interpreter.comparisons import aligned
+from hammer2_proofs.interpreter.containers import Containers
+from hammer2_proofs.interpreter.values import (
     NUMBERS,
     SETS,
     Bytes,

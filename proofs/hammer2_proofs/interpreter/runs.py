@@ -9,9 +9,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Final, NoReturn
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either, given, parts
-from hammer2_proofs.engines.interpreter.values import Choice, Items, Value, merged, options
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both, either, given, parts
+from hammer2_proofs.interpreter.values import Choice, Items, Value, merged, options
 
 SET_ORDER: Final = "the result can depend on the order of a set; use sorted"
 

@@ -8,10 +8,10 @@ import operator
 from collections import defaultdict
 from itertools import combinations
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either
-from hammer2_proofs.engines.interpreter.comparisons import Comparisons
-from hammer2_proofs.engines.interpreter.runs import Ending, Failure
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both, either
+from hammer2_proofs.interpreter.comparisons import Comparisons
+from hammer2_proofs.interpreter.runs import Ending, Failure
+from hammer2_proofs.interpreter.values import (
     CONSTANT,
     SETS,
     Bytes,

@@ -8,8 +8,8 @@ from pathlib import Path
 from types import CodeType
 from typing import Final, NamedTuple
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.limits import Refused
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.limits import Refused
 
 # fmt: off
 SYNTAX: Final = (

@@ -7,13 +7,13 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both, either
-from hammer2_proofs.engines.interpreter.containers import GROWTH
-from hammer2_proofs.engines.interpreter.expressions import BINARY, Expressions
-from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Assertion, Stop
-from hammer2_proofs.engines.interpreter.source import names_bound_by
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both, either
+from hammer2_proofs.interpreter.containers import GROWTH
+from hammer2_proofs.interpreter.expressions import BINARY, Expressions
+from hammer2_proofs.interpreter.runs import SET_ORDER, Assertion, Stop
+from hammer2_proofs.interpreter.source import names_bound_by
+from hammer2_proofs.interpreter.values import (
     CONSTANT,
     NUMBERS,
     Items,
@@ -25,7 +25,7 @@ from hammer2_proofs.engines.interpreter.values import (
     merged,
     options,
 )
-from hammer2_proofs.engines.interpreter.visits import Statement, Visits
+from hammer2_proofs.interpreter.visits import Statement, Visits
 
 COMMUTING: Final = (ast.Add, ast.Sub, ast.BitOr, ast.BitAnd, ast.BitXor)
 BY_ORDER: Final = Unusable(SET_ORDER)

@@ -2,8 +2,8 @@
 
 import z3
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, atom, both
-from hammer2_proofs.engines.interpreter.values import Choice, Collection, Number, Value, Word, new_list, new_set
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, atom, both
+from hammer2_proofs.interpreter.values import Choice, Collection, Number, Value, Word, new_list, new_set
 
 
 class Unknowns:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 import z3
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, Model, both, either, parts, term
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, Model, both, either, parts, term
 
 type Value = Any
 type Items = list[tuple[Condition, Value]]

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Container
 from typing import NamedTuple
 
-from hammer2_proofs.engines.interpreter.circuit import Condition, Inquiry, both, either
+from hammer2_proofs.interpreter.circuit import Condition, Inquiry, both, either
 
 
 class Statement(NamedTuple):

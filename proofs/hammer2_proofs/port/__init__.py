@@ -1,1 +1,1 @@
-"""The checks of the plain port. ``run`` has the proof, whose theorems are in ``votes``."""
+"""Load the plain port, or a user's copy of it, and report on it. All its checks share this."""

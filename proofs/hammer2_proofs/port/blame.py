@@ -5,9 +5,9 @@ import traceback
 from types import FrameType
 from typing import Final
 
-from hammer2_cluster.core.program import from_here
-from hammer2_proofs.plain.copies import PACKAGE, Unfit
+from hammer2_proofs.port.copies import PACKAGE, Unfit
 from hammer2_proofs.support.broken_rule import FRAMES_SHOWN, first_exception
+from hammer2_proofs.support.command_lines import from_here
 
 LIBRARIES: Final = tuple(sysconfig.get_path(name) for name in ("stdlib", "purelib", "platlib"))
 CHECKS: Final = "hammer2_proofs"

@@ -8,17 +8,17 @@ from importlib import import_module
 from importlib.machinery import FileFinder, ModuleSpec, SourceFileLoader
 from importlib.util import module_from_spec, spec_from_loader
 from pathlib import Path
-from types import CodeType
+from types import CodeType, ModuleType
 from typing import Final, cast
 
 import click
 
-from hammer2_cluster.core.program import from_here, quoted
-from hammer2_proofs import plain
+from hammer2_proofs.support.command_lines import from_here, quoted
 
 PACKAGE: Final = "hammer2_plain"
-CHECKS: Final = ("sequences", "threads", "tree", "induction", "contracts", "disks")
-"""The packages beside this file that import the port, and so must be imported anew for a copy."""
+CHECKS: Final = ("theorem", "induction", "contracts", "threads", "tree", "plain.sequences", "plain.disks")
+"""The packages below ``hammer2_proofs`` that import the port, and so must be imported anew for a copy."""
+_NAMES_OF_CHECKS: Final = {f"hammer2_proofs.{name}" for name in CHECKS}
 
 
 class Unfit(click.ClickException):
@@ -69,8 +69,7 @@ class _FromSource(SourceFileLoader):
 @contextmanager
 def importing(package: Path) -> Iterator[None]:
     """Meanwhile, ``hammer2_plain`` is this package, and logs nothing. Its folder and ``sys.modules`` keep no trace."""
-    hidden = {name: sys.modules.pop(name) for name in _modules_of_the_port()}
-    attributes: dict[str, object] = {name: vars(plain).pop(name) for name in CHECKS if name in vars(plain)}
+    hidden = _unload()
     folder = str(package.absolute())
     loader = _FromSource(PACKAGE, str(package.absolute() / "__init__.py"))
     sys.path_importer_cache[folder] = FileFinder(folder, (_FromSource, [".py"]))
@@ -83,14 +82,18 @@ def importing(package: Path) -> Iterator[None]:
     finally:
         logging.disable(disabled)
         sys.path_importer_cache.pop(folder, None)
-        for name in _modules_of_the_port():
-            del sys.modules[name]
-        for name in CHECKS:
-            vars(plain).pop(name, None)
+        _unload()
         sys.modules.update(hidden)
-        vars(plain).update(attributes)
+        for name in _NAMES_OF_CHECKS & hidden.keys():
+            parent, _, child = name.rpartition(".")
+            setattr(sys.modules[parent], child, hidden[name])
 
 
-def _modules_of_the_port() -> list[str]:
-    prefixes = (f"{PACKAGE}.", *(f"{plain.__name__}.{name}." for name in CHECKS))
-    return [name for name in sys.modules if f"{name}.".startswith(prefixes)]
+def _unload() -> dict[str, ModuleType]:
+    """Remove the port and its checks from ``sys.modules`` and from their parent packages, and return them."""
+    prefixes = tuple(f"{name}." for name in (PACKAGE, *_NAMES_OF_CHECKS))
+    removed = {name: sys.modules.pop(name) for name in [*sys.modules] if f"{name}.".startswith(prefixes)}
+    for name in _NAMES_OF_CHECKS & removed.keys():
+        parent, _, child = name.rpartition(".")
+        vars(sys.modules[parent]).pop(child, None)
+    return removed

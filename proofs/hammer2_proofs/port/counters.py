@@ -8,8 +8,8 @@ from collections.abc import Iterable, Iterator
 from dataclasses import fields
 from typing import Any, Final
 
-from hammer2_proofs.engines.interpreter.messages import LEVELS, Counters
-from hammer2_proofs.engines.interpreter.source import parsed
+from hammer2_proofs.interpreter.messages import LEVELS, Counters
+from hammer2_proofs.interpreter.source import parsed
 from hammer2_proofs.support.paths import PLAIN_PORT
 
 STRUCTURES: Final = ("Pfs", "Cluster", "Chain")

@@ -10,13 +10,13 @@ from pathlib import Path
 from types import FunctionType, ModuleType
 from typing import Any, Final
 
-from hammer2_proofs.engines.interpreter.limits import Refused
-from hammer2_proofs.engines.interpreter.messages import Counters
-from hammer2_proofs.engines.interpreter.modules import checked
-from hammer2_proofs.engines.interpreter.visits import Statement
-from hammer2_proofs.plain.copies import PACKAGE, Unfit, importing, package_in
-from hammer2_proofs.plain.counters import STRUCTURES, counters_of
-from hammer2_proofs.plain.reach import Code, code_of
+from hammer2_proofs.interpreter.limits import Refused
+from hammer2_proofs.interpreter.messages import Counters
+from hammer2_proofs.interpreter.modules import checked
+from hammer2_proofs.interpreter.visits import Statement
+from hammer2_proofs.port.copies import PACKAGE, Unfit, importing, package_in
+from hammer2_proofs.port.counters import STRUCTURES, counters_of
+from hammer2_proofs.port.reach import Code, code_of
 from hammer2_spec import vocabulary
 
 # A cause that has its own remedy gives it behind a semicolon. These are for all others.

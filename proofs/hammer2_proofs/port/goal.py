@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import NamedTuple
 
-from hammer2_proofs.engines.interpreter.visits import Statement
-from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.interpreter.visits import Statement
+from hammer2_proofs.smt.obligations import Status
 
 
 class Kind(Enum):

@@ -8,7 +8,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from hammer2_proofs.engines.interpreter.visits import Statement
+from hammer2_proofs.interpreter.visits import Statement
 
 CONTRACT_MODULES: Final = ("theorems", "contracts", "recovery_contracts")
 

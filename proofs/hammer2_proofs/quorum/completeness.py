@@ -7,17 +7,17 @@ focus. A missing or weak property would show up as two different verdicts.
 from collections.abc import Iterator, Sequence
 from typing import Any, cast
 
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import Obligation, Read, Wanted, anything
-from hammer2_proofs.engines.smt.values import Optional, Truth, conjunction, disjunction, equal, negation
-from hammer2_proofs.original.decision.counting import Counts, implies
-from hammer2_proofs.original.decision.inputs import any_configuration, any_verdict
+from hammer2_proofs.quorum.counting import Counts, implies
+from hammer2_proofs.quorum.inputs import any_configuration, any_verdict
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Obligation, Read, Wanted, anything
+from hammer2_proofs.smt.values import Optional, Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict
-from hammer2_spec.original.decision.notation import verdict_lines
-from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, Property
 from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote import resolve as specification
+from hammer2_spec.vote.configuration import Configuration, Outcome, Verdict
+from hammer2_spec.vote.notation import verdict_lines
+from hammer2_spec.vote.properties import PROPERTIES, AnyProperty, Property
 
 
 def obligations(

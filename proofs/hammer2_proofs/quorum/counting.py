@@ -10,9 +10,9 @@ from typing import NamedTuple
 
 import z3
 
-from hammer2_proofs.engines.smt.lift import DECLINED
-from hammer2_proofs.engines.smt.obligations import Obligation
-from hammer2_proofs.engines.smt.values import (
+from hammer2_proofs.smt.lift import DECLINED
+from hammer2_proofs.smt.obligations import Obligation
+from hammer2_proofs.smt.values import (
     Members,
     Number,
     Truth,
@@ -24,8 +24,8 @@ from hammer2_proofs.engines.smt.values import (
     is_same_term,
     negation,
 )
-from hammer2_spec.original.decision.configuration import Slot
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+from hammer2_spec.vote.configuration import Slot
 
 
 def implies(condition: Truth, then: Truth) -> Truth:

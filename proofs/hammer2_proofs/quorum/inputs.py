@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 import z3
 
-from hammer2_proofs.engines.smt.values import Bits, Number, Optional, Truth, conjunction, disjunction, equal
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Quorum, Slot, Verdict
-from hammer2_spec.original.semantics import Semantics
+from hammer2_proofs.smt.values import Bits, Number, Optional, Truth, conjunction, disjunction, equal
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import NMASTERS_MAX, TID_MAX
+from hammer2_spec.vote.configuration import FOREIGN, Configuration, Quorum, Slot, Verdict
 
 FLAG_BITS = 32
 

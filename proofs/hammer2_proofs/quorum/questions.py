@@ -9,29 +9,29 @@ from typing import Final, NamedTuple
 
 import z3
 
-from hammer2_proofs.engines.smt.lift import Lifter, Stand
-from hammer2_proofs.engines.smt.obligations import (
+from hammer2_proofs.quorum import counting
+from hammer2_proofs.quorum.counting import Counts
+from hammer2_proofs.quorum.inputs import Inputs, any_configuration
+from hammer2_proofs.smt.lift import Lifter, Stand
+from hammer2_proofs.smt.obligations import (
     MOSTLY_BOOLEAN,
     Obligation,
     Read,
     Wanted,
 )
-from hammer2_proofs.engines.smt.values import Truth, Value, conjunction, equal
-from hammer2_proofs.original.decision import counting
-from hammer2_proofs.original.decision.counting import Counts
-from hammer2_proofs.original.decision.inputs import Inputs, any_configuration
+from hammer2_proofs.smt.values import Truth, Value, conjunction, equal
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
-from hammer2_spec.original.decision.properties import (
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote import resolve as specification
+from hammer2_spec.vote.master_count import INTERSECTION, with_raised_count
+from hammer2_spec.vote.properties import (
     AnyProperty,
     PairProperty,
     Property,
     a_past_of_these_members,
     msynced_means_that_all_masters_are_at_the_quorum,
 )
-from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.vocabulary import MAXCLUSTER
 
 type Resolve = Callable[..., object]
 """The specification's ``resolve``, or a function that is proved to equal it."""

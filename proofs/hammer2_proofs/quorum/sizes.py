@@ -7,20 +7,20 @@ change the decision follows from ``equivalence`` and ``symmetry``.
 from collections.abc import Iterator
 from typing import cast
 
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import Obligation, Wanted, anything
-from hammer2_proofs.engines.smt.values import Optional, Truth, Value, conjunction, disjunction, equal
-from hammer2_proofs.original.decision.inputs import any_configuration, any_verdict
+from hammer2_proofs.quorum.inputs import any_configuration, any_verdict
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Obligation, Wanted, anything
+from hammer2_proofs.smt.values import Optional, Truth, Value, conjunction, disjunction, equal
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Verdict
-from hammer2_spec.original.decision.properties import (
+from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.configuration import ABSENT, Configuration, Verdict
+from hammer2_spec.vote.properties import (
     PROPERTIES,
     AnyProperty,
     PairProperty,
     Property,
     the_order_of_slots_decides_only_between_equals,
 )
-from hammer2_spec.vocabulary import MAXCLUSTER
 
 
 def obligations(wanted: Wanted = anything) -> Iterator[Obligation]:

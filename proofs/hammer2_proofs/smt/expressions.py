@@ -16,9 +16,9 @@ from enum import IntEnum
 from types import FunctionType
 from typing import NamedTuple
 
-from hammer2_proofs.engines.smt import values
-from hammer2_proofs.engines.smt.source import Place, Source, is_constant
-from hammer2_proofs.engines.smt.values import (
+from hammer2_proofs.smt import values
+from hammer2_proofs.smt.source import Place, Source, is_constant
+from hammer2_proofs.smt.values import (
     Members,
     Truth,
     Undefined,

@@ -12,7 +12,7 @@ from itertools import product
 
 import z3
 
-from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction
 
 Edges = frozenset[tuple[str, str]]
 

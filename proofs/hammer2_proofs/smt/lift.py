@@ -18,9 +18,9 @@ from dataclasses import dataclass, field
 from types import FunctionType
 from typing import Any, Final, NamedTuple
 
-from hammer2_proofs.engines.smt.expressions import BINARY, Demanded, Expressions, Here, Names, Partial, Provided
-from hammer2_proofs.engines.smt.source import Place, Refused, Source, class_with_own_operators, source_of
-from hammer2_proofs.engines.smt.values import (
+from hammer2_proofs.smt.expressions import BINARY, Demanded, Expressions, Here, Names, Partial, Provided
+from hammer2_proofs.smt.source import Place, Refused, Source, class_with_own_operators, source_of
+from hammer2_proofs.smt.values import (
     Members,
     Truth,
     Unbounded,

@@ -25,8 +25,8 @@ from typing import Any, Final, Literal, get_args
 
 import z3
 
-from hammer2_proofs.engines.smt.fragment import outside_fragment
-from hammer2_proofs.engines.smt.values import Truth, Value, concrete, negation
+from hammer2_proofs.smt.fragment import outside_fragment
+from hammer2_proofs.smt.values import Truth, Value, concrete, negation
 
 Solver = Literal["z3", "cvc5"]
 SOLVERS: Final[tuple[Solver, ...]] = get_args(Solver)

@@ -2,8 +2,8 @@
 
 import z3
 
-from hammer2_proofs.engines.smt.obligations import Read, find_model
-from hammer2_proofs.engines.smt.values import concrete
+from hammer2_proofs.smt.obligations import Read, find_model
+from hammer2_proofs.smt.values import concrete
 
 
 class Undecided(Exception):

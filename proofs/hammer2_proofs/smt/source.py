@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 import icontract
 
-from hammer2_proofs.engines.smt.syntax import outside_dialect
+from hammer2_proofs.smt.syntax import outside_dialect
 from hammer2_proofs.support.dialect_error import DialectError
 
 BUILTINS = (all, any, bool, enumerate, frozenset, len, max, min, range, set, sum, tuple, zip)

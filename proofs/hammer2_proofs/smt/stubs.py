@@ -2,9 +2,9 @@
 
 from collections.abc import Mapping
 
-from hammer2_proofs.engines.smt.expressions import Provided
-from hammer2_proofs.engines.smt.lift import DECLINED, Stand
-from hammer2_proofs.engines.smt.values import Value, is_number, is_truth
+from hammer2_proofs.smt.expressions import Provided
+from hammer2_proofs.smt.lift import DECLINED, Stand
+from hammer2_proofs.smt.values import Value, is_number, is_truth
 
 
 def only_for(stub: Stand, *, same: Mapping[str, object], like: Mapping[str, Value]) -> Stand:

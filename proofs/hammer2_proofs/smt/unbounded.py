@@ -13,10 +13,10 @@ from typing import Any
 
 import z3
 
-from hammer2_proofs.engines.smt import values
-from hammer2_proofs.engines.smt.expressions import Here, Provided
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.values import (
+from hammer2_proofs.smt import values
+from hammer2_proofs.smt.expressions import Here, Provided
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.values import (
     Members,
     Truth,
     Unbounded,

@@ -6,7 +6,16 @@ from typing import Final
 
 _PACKAGE: Final = Path(__file__).resolve().parents[1]
 
-PACKAGES: Final = ("hammer2_spec", "hammer2_plain", "hammer2_cluster", "hammer2_proofs", "hammer2_oracle")
+HOMES: Final = ("spec", "impl", "proofs", "reference", "oracle")
+"""The import roots of a checkout. ``hammer2_proofs`` is a namespace package, with a portion in two of them."""
+PACKAGES: Final = (
+    "hammer2_spec",
+    "hammer2_plain",
+    "hammer2_models",
+    "hammer2_cluster",
+    "hammer2_proofs",
+    "hammer2_oracle",
+)
 INSTALLED: Final = (_PACKAGE / "data").is_dir()
 """Whether this code runs from a wheel, which has a copy of data/ and no tests/ or tools/."""
 ROOT: Final = _PACKAGE.parent if INSTALLED else _PACKAGE.parents[1]
@@ -14,7 +23,7 @@ ROOT: Final = _PACKAGE.parent if INSTALLED else _PACKAGE.parents[1]
 DATA: Final = (_PACKAGE if INSTALLED else ROOT) / "data"
 EXAMPLES: Final = (DATA if INSTALLED else ROOT) / "examples"
 PLAIN_PORT: Final = (ROOT if INSTALLED else ROOT / "impl") / "hammer2_plain"
-RESULTS: Final = _PACKAGE / "results"
+RESULTS: Final = (ROOT if INSTALLED else ROOT / "reference") / "hammer2_proofs" / "results"
 
 
 def cache_home() -> Path:

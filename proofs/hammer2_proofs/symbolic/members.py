@@ -4,7 +4,7 @@ from typing import Any, Final, Protocol
 
 from crosshair import SymbolicFactory
 
-from hammer2_proofs.engines.symbolic.words import flag_word, number
+from hammer2_proofs.symbolic.words import flag_word, number
 from hammer2_spec.vocabulary import KEY_MAX, TID_MAX, ChainFlag, Error
 
 CHAIN_FLAG_BITS: Final = max(ChainFlag).bit_length() + 1

@@ -9,8 +9,8 @@ from collections.abc import Sequence
 
 from hammer2_plain import failures
 from hammer2_plain.structures import Blockref, Chain, Cluster, Item, Pfs
-from hammer2_proofs.plain.sequences.faults import Fault, Faults
-from hammer2_proofs.plain.sequences.media import (
+from hammer2_proofs.theorem.faults import Fault, Faults
+from hammer2_proofs.theorem.media import (
     DIRECTORIES,
     EMPTY,
     FIRST_CONTENT,

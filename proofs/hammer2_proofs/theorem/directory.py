@@ -7,9 +7,9 @@ from typing import Any
 
 from hammer2_plain import accessors, ascent, locking, lookups, topology, writes
 from hammer2_plain.structures import Blockref
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import EMPTY
-from hammer2_proofs.plain.sequences.theorem import Certainty, Client
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import EMPTY
+from hammer2_proofs.theorem.theorem import Certainty, Client
 from hammer2_spec.vocabulary import Lookup
 
 # Locks and searches

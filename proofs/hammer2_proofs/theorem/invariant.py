@@ -6,7 +6,7 @@ entries in two places to each other. That is why a few places stand for a direct
 
 from typing import Any
 
-from hammer2_proofs.plain.sequences.media import (
+from hammer2_proofs.theorem.media import (
     BLANK,
     DIRECTORIES,
     EPOCH,
@@ -16,7 +16,7 @@ from hammer2_proofs.plain.sequences.media import (
     Record,
     State,
 )
-from hammer2_proofs.plain.sequences.theorem import Certainty, Client
+from hammer2_proofs.theorem.theorem import Certainty, Client
 from hammer2_spec.vocabulary import CLUSTER_WROK, KEY_MAX, ChainFlag, Error, PfsType
 
 

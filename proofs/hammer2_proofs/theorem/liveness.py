@@ -1,10 +1,10 @@
 """The step ``heal`` of the theorem. A node is *broken* if it has any fault in the call, and otherwise it *works*."""
 
 from hammer2_plain import healing
-from hammer2_proofs.plain.sequences import other_group, recovery
-from hammer2_proofs.plain.sequences.faults import FAULTS
-from hammer2_proofs.plain.sequences.media import EPOCH
-from hammer2_proofs.plain.sequences.theorem import Certainty, Client
+from hammer2_proofs.theorem import other_group, recovery
+from hammer2_proofs.theorem.faults import FAULTS
+from hammer2_proofs.theorem.media import EPOCH
+from hammer2_proofs.theorem.theorem import Certainty, Client
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

@@ -1,9 +1,9 @@
 """The chain layer of the theorem: the calls of ``Below`` in chains.py, and here those of ``Disks``."""
 
 from hammer2_plain.structures import Pfs
-from hammer2_proofs.plain.sequences.chains import Chains
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import (
+from hammer2_proofs.theorem.chains import Chains
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import (
     BLANK,
     DIRECTORIES,
     EMPTY,

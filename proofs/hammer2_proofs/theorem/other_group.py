@@ -4,8 +4,8 @@ It then has two masters of the other group in further slots: one with an unflush
 dropped write. The call must act as it does without them, and leave them alone.
 """
 
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.theorem import Client
 from hammer2_spec.vocabulary import PfsType
 
 

@@ -5,9 +5,9 @@ As with the invariant, a mistake in a lemma can make the proof fail, but cannot 
 
 from typing import Any, NamedTuple
 
-from hammer2_proofs.plain.sequences.faults import FAULTS, Fault
-from hammer2_proofs.plain.sequences.media import BLANK, EPOCH, ROOT
-from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_proofs.theorem.faults import FAULTS, Fault
+from hammer2_proofs.theorem.media import BLANK, EPOCH, ROOT
+from hammer2_proofs.theorem.theorem import Client
 
 
 class Outline(NamedTuple):

@@ -1,10 +1,10 @@
 """The flush, the resync and the mount of the theorem, and what happens to a client between its calls."""
 
 from hammer2_plain import failures
-from hammer2_proofs.plain.sequences import other_group
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import BLANK, EPOCH
-from hammer2_proofs.plain.sequences.theorem import Certainty, Client
+from hammer2_proofs.theorem import other_group
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import BLANK, EPOCH
+from hammer2_proofs.theorem.theorem import Certainty, Client
 
 WRITES_LOST = 5
 """The error with which a flush reports that a mount has dropped writes."""

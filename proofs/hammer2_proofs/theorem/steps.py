@@ -4,9 +4,9 @@ import inspect
 from collections.abc import Callable
 from typing import Final
 
-from hammer2_proofs.plain.sequences import directory, liveness, recovery
-from hammer2_proofs.plain.sequences.media import EPOCH
-from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_proofs.theorem import directory, liveness, recovery
+from hammer2_proofs.theorem.media import EPOCH
+from hammer2_proofs.theorem.theorem import Client
 
 STEPS: Final[dict[str, Callable[..., None]]] = {
     step.__name__: step

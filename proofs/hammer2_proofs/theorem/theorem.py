@@ -38,9 +38,9 @@ decides and records the faults. z3 proves this text, and the machine and the sea
 from enum import IntEnum
 from typing import Any
 
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import FIRST_CONTENT, ROOT, Disk
-from hammer2_proofs.plain.sequences.nodes import Nodes
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import FIRST_CONTENT, ROOT, Disk
+from hammer2_proofs.theorem.nodes import Nodes
 from hammer2_spec.vocabulary import PfsType
 
 HARMFUL = (

@@ -4,8 +4,8 @@ from collections import defaultdict
 from collections.abc import Callable
 
 from hammer2_plain.structures import Chain, Pfs
-from hammer2_proofs.plain.threads.lock_order import Mode, Path, broken_rule
-from hammer2_proofs.plain.threads.schedules import Schedule
+from hammer2_proofs.threads.lock_order import Mode, Path, broken_rule
+from hammer2_proofs.threads.schedules import Schedule
 
 
 class ChainLocks:

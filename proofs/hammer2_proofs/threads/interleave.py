@@ -15,11 +15,11 @@ from typing import NamedTuple
 
 from hammer2_plain.marks import SOFT
 from hammer2_plain.structures import nodes_with
-from hammer2_proofs.plain.blame import origin_of
-from hammer2_proofs.plain.threads.schedules import Choices, Schedule, all_schedules
-from hammer2_proofs.plain.threads.serial_model import MOST_CHANGES, Element, Refused, Serial
-from hammer2_proofs.plain.threads.tree import NO_ROOM, Block, Node, Tree, block, entries_of
+from hammer2_proofs.port.blame import origin_of
 from hammer2_proofs.support.cpu_timer import restart_cpu_limit
+from hammer2_proofs.threads.schedules import Choices, Schedule, all_schedules
+from hammer2_proofs.threads.serial_model import MOST_CHANGES, Element, Refused, Serial
+from hammer2_proofs.threads.tree import NO_ROOM, Block, Node, Tree, block, entries_of
 from hammer2_spec.vocabulary import Lookup, PfsType
 
 REFUSED = "refused"

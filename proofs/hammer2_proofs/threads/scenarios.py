@@ -2,7 +2,7 @@
 
 from itertools import combinations_with_replacement
 
-from hammer2_proofs.plain.threads.interleave import CALLS, LAYOUTS, Scenario
+from hammer2_proofs.threads.interleave import CALLS, LAYOUTS, Scenario
 
 ALL = list(CALLS)
 FEW = ["lookup", "scan-shared", "write", "create", "unlink", "move", "disconnect"]

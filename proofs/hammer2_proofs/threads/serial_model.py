@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass, field
 
-from hammer2_proofs.plain.threads.tree import DIRECTORIES, NO_ROOM
+from hammer2_proofs.threads.tree import DIRECTORIES, NO_ROOM
 
 MOST_CHANGES = 8
 """No call makes more changes. A change edits one byte, or inserts, removes or moves one entry."""

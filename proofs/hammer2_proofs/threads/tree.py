@@ -9,9 +9,9 @@ from typing import NamedTuple
 
 from hammer2_plain import failures, locking, lookups, topology
 from hammer2_plain.structures import Blockref, Chain, Cluster, Inode, Iocb, Item, Pfs, owner_of
-from hammer2_proofs.plain.threads.chain_locks import ChainLocks
-from hammer2_proofs.plain.threads.lock_order import Mode, Path
-from hammer2_proofs.plain.threads.schedules import Schedule
+from hammer2_proofs.threads.chain_locks import ChainLocks
+from hammer2_proofs.threads.lock_order import Mode, Path
+from hammer2_proofs.threads.schedules import Schedule
 from hammer2_spec.vocabulary import INODE_BYTES, BrefFlag, BrefType, ChainFlag, Error, Lookup, PfsType, Resolve
 
 KEYBITS = 4

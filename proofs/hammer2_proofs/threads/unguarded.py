@@ -8,10 +8,10 @@ from typing import Any
 
 from hammer2_plain import accessors, ascent, locking, lookups, snapshots
 from hammer2_plain.structures import Below, Chain, Cluster
-from hammer2_proofs.plain.threads.chain_locks import ChainLocks
-from hammer2_proofs.plain.threads.lock_order import Mode
-from hammer2_proofs.plain.threads.schedules import Schedule
-from hammer2_proofs.plain.threads.tree import Node, Tree
+from hammer2_proofs.threads.chain_locks import ChainLocks
+from hammer2_proofs.threads.lock_order import Mode
+from hammer2_proofs.threads.schedules import Schedule
+from hammer2_proofs.threads.tree import Node, Tree
 from hammer2_spec.vocabulary import KEY_MAX, Lookup, Resolve
 
 

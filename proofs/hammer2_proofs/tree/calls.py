@@ -5,8 +5,8 @@ from typing import Any, Final
 
 from hammer2_plain import accessors, locking, topology, writes
 from hammer2_plain.structures import Below, Cluster
-from hammer2_proofs.plain.threads.serial_model import Element, Refused, Serial
-from hammer2_proofs.plain.threads.tree import NO_ROOM
+from hammer2_proofs.threads.serial_model import Element, Refused, Serial
+from hammer2_proofs.threads.tree import NO_ROOM
 from hammer2_spec.vocabulary import BrefType, Lookup
 
 OF_THE_CALLERS: Final = ("lookup", "load", "walk", "scan", "write", "create", "delete", "unlink", "rename")

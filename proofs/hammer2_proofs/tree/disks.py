@@ -5,9 +5,9 @@ from dataclasses import replace
 from typing import Final
 
 from hammer2_plain.structures import Blockref, Chain, Cluster, Item, Pfs, owner_of
-from hammer2_proofs.plain.threads.tree import JUNK, Block, Node, block, covers, entries_of, first_entry
-from hammer2_proofs.plain.threads.unguarded import Unchecked
-from hammer2_proofs.plain.tree.faults import DISCONNECTS, DISK_FAILS, FILLED_UP, UNFILLED, Faults
+from hammer2_proofs.threads.tree import JUNK, Block, Node, block, covers, entries_of, first_entry
+from hammer2_proofs.threads.unguarded import Unchecked
+from hammer2_proofs.tree.faults import DISCONNECTS, DISK_FAILS, FILLED_UP, UNFILLED, Faults
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error
 
 FIRST_TID: Final = 1

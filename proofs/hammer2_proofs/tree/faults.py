@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from hammer2_proofs.plain.threads.schedules import Schedule
+from hammer2_proofs.threads.schedules import Schedule
 
 UNREADABLE: Final = "cannot be read"
 UNWRITABLE: Final = "cannot be written"

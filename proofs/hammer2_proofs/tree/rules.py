@@ -8,16 +8,16 @@ from typing import Final, NamedTuple
 
 from hammer2_plain import failures
 from hammer2_plain.structures import ERROR_WRITES_LOST
-from hammer2_proofs.plain.blame import origin_of, refuse_a_lacking_call
-from hammer2_proofs.plain.threads.interleave import REFUSED, Call, leak, perform
-from hammer2_proofs.plain.threads.schedules import Stopped
-from hammer2_proofs.plain.threads.serial_model import Element, Refused
-from hammer2_proofs.plain.threads.tree import JUNK, KEYBITS, NO_ROOM, Block, Node, entries_of
-from hammer2_proofs.plain.tree.calls import Model
-from hammer2_proofs.plain.tree.disks import StoredTree, chains_from
-from hammer2_proofs.plain.tree.faults import FILLED_UP, UNREADABLE, Fault, Faults
+from hammer2_proofs.port.blame import origin_of, refuse_a_lacking_call
 from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.support.cpu_timer import restart_cpu_limit
+from hammer2_proofs.threads.interleave import REFUSED, Call, leak, perform
+from hammer2_proofs.threads.schedules import Stopped
+from hammer2_proofs.threads.serial_model import Element, Refused
+from hammer2_proofs.threads.tree import JUNK, KEYBITS, NO_ROOM, Block, Node, entries_of
+from hammer2_proofs.tree.calls import Model
+from hammer2_proofs.tree.disks import StoredTree, chains_from
+from hammer2_proofs.tree.faults import FILLED_UP, UNREADABLE, Fault, Faults
 from hammer2_spec.vocabulary import BrefType, ChainFlag, PfsType
 
 ONE_TREE: Final = "all unmarked nodes hold one tree"

@@ -5,10 +5,12 @@ from functools import partial
 from random import Random
 from typing import Final, NamedTuple
 
-from hammer2_proofs.plain.threads.interleave import Call
-from hammer2_proofs.plain.threads.tree import NO_ROOM, Node
-from hammer2_proofs.plain.tree.calls import FURTHER, OF_THE_CALLERS, Model
-from hammer2_proofs.plain.tree.faults import (
+from hammer2_proofs.support.cpu_timer import cpu_limit
+from hammer2_proofs.support.shrinking import shrink, without_blocks
+from hammer2_proofs.threads.interleave import Call
+from hammer2_proofs.threads.tree import NO_ROOM, Node
+from hammer2_proofs.tree.calls import FURTHER, OF_THE_CALLERS, Model
+from hammer2_proofs.tree.faults import (
     DISCONNECTS,
     DISK_FAILS,
     FILLED_UP,
@@ -18,9 +20,7 @@ from hammer2_proofs.plain.tree.faults import (
     UNWRITABLE,
     Fault,
 )
-from hammer2_proofs.plain.tree.rules import Broken, Callers, Client, Step
-from hammer2_proofs.support.cpu_timer import cpu_limit
-from hammer2_proofs.support.shrinking import shrink, without_blocks
+from hammer2_proofs.tree.rules import Broken, Callers, Client, Step
 from hammer2_spec.vocabulary import Lookup, PfsType
 
 RUNS: Final = 300

@@ -4,10 +4,10 @@ from dataclasses import dataclass, fields, is_dataclass
 from functools import cached_property
 from typing import Any, Final
 
-from hammer2_proofs.engines.interpreter.circuit import Condition, atom, both, either, same
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import Bytes, Number, Unusable, Value, Word, choose, options
-from hammer2_proofs.plain.folder import Port
+from hammer2_proofs.interpreter.circuit import Condition, atom, both, either, same
+from hammer2_proofs.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.values import Bytes, Number, Unusable, Value, Word, choose, options
+from hammer2_proofs.port.folder import Port
 from hammer2_spec.vocabulary import INODE_BYTES, NMASTERS_MAX, TID_MAX, BrefType, PfsType
 
 ANCESTORS: Final = 16

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any, NamedTuple, NoReturn
 
-from hammer2_proofs.engines.interpreter.circuit import Undecided
-from hammer2_proofs.plain.folder import Port, preconditions_of
-from hammer2_proofs.plain.votes import drawing
-from hammer2_proofs.plain.votes.theorems import Equal
+from hammer2_proofs.interpreter.circuit import Undecided
+from hammer2_proofs.port.folder import Port, preconditions_of
+from hammer2_proofs.votes import drawing
+from hammer2_proofs.votes.theorems import Equal
 
 Function = Callable[..., Any]
 Values = Callable[[], dict[str, Any]]

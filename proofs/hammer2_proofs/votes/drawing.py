@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from enum import IntEnum
 from typing import Any, Final
 
-from hammer2_proofs.plain.votes.theorems import owner
+from hammer2_proofs.votes.theorems import owner
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, INODE_BYTES, BrefType, ClusterFlag, Error, PfsType
 
 WIDTH: Final = 10

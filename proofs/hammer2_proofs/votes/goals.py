@@ -13,13 +13,13 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import Final, NamedTuple
 
-from hammer2_proofs.engines.interpreter.circuit import solve
-from hammer2_proofs.plain.folder import Port
-from hammer2_proofs.plain.goal import Goal
-from hammer2_proofs.plain.votes import lemmas, theorems
-from hammer2_proofs.plain.votes.counterexample import Function, Subject
-from hammer2_proofs.plain.votes.prover import SIMPLE_SECONDS, Prover
-from hammer2_proofs.plain.votes.sizes import a_law_is_broken
+from hammer2_proofs.interpreter.circuit import solve
+from hammer2_proofs.port.folder import Port
+from hammer2_proofs.port.goal import Goal
+from hammer2_proofs.votes import lemmas, theorems
+from hammer2_proofs.votes.counterexample import Function, Subject
+from hammer2_proofs.votes.prover import SIMPLE_SECONDS, Prover
+from hammer2_proofs.votes.sizes import a_law_is_broken
 
 VOTE: Final = ("focus", "error", "flags")
 

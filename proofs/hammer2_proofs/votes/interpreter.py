@@ -7,11 +7,11 @@ from dataclasses import replace
 from types import FunctionType
 from typing import Any, NamedTuple
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, TRUE, Condition, both
-from hammer2_proofs.engines.interpreter.comparisons import Relation
-from hammer2_proofs.engines.interpreter.messages import Messages
-from hammer2_proofs.engines.interpreter.runs import Ending
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both
+from hammer2_proofs.interpreter.comparisons import Relation
+from hammer2_proofs.interpreter.messages import Messages
+from hammer2_proofs.interpreter.runs import Ending
+from hammer2_proofs.interpreter.values import (
     CONSTANT,
     Choice,
     Items,
@@ -27,9 +27,9 @@ from hammer2_proofs.engines.interpreter.values import (
     merged,
     options,
 )
-from hammer2_proofs.engines.interpreter.visits import Visits
-from hammer2_proofs.plain.folder import Port
-from hammer2_proofs.plain.votes.sizes import Sizes
+from hammer2_proofs.interpreter.visits import Visits
+from hammer2_proofs.port.folder import Port
+from hammer2_proofs.votes.sizes import Sizes
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, PfsType
 
 

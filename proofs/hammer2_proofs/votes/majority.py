@@ -7,14 +7,14 @@
 from contextlib import suppress
 from typing import Any, Final
 
-from hammer2_proofs.engines.interpreter.circuit import TRUE, Condition, Undecided, either, solve
-from hammer2_proofs.engines.interpreter.values import Value, kind_of
-from hammer2_proofs.engines.interpreter.visits import Visits
-from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN
-from hammer2_proofs.plain.copies import Unfit
-from hammer2_proofs.plain.folder import Port
-from hammer2_proofs.plain.votes.arguments import Arguments
-from hammer2_proofs.plain.votes.interpreter import VoteInterpreter
+from hammer2_proofs.interpreter.circuit import TRUE, Condition, Undecided, either, solve
+from hammer2_proofs.interpreter.values import Value, kind_of
+from hammer2_proofs.interpreter.visits import Visits
+from hammer2_proofs.port.copies import Unfit
+from hammer2_proofs.port.folder import Port
+from hammer2_proofs.smt.obligations import MOSTLY_BOOLEAN
+from hammer2_proofs.votes.arguments import Arguments
+from hammer2_proofs.votes.interpreter import VoteInterpreter
 from hammer2_spec.vocabulary import PfsType
 
 QUERY_SECONDS: Final = 10

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from hammer2_proofs.engines.interpreter.circuit import (
+from hammer2_proofs.interpreter.circuit import (
     FALSE,
     TRUE,
     Condition,
@@ -21,17 +21,17 @@ from hammer2_proofs.engines.interpreter.circuit import (
     plainest,
     solve,
 )
-from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Ending, Failure, Refusal
-from hammer2_proofs.engines.interpreter.values import Value, concrete, is_object, options
-from hammer2_proofs.engines.interpreter.visits import Statement, Visits, reached
-from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN
-from hammer2_proofs.plain.folder import Port, postconditions_of, preconditions_of
-from hammer2_proofs.plain.goal import Goal, Kind
-from hammer2_proofs.plain.votes import theorems
-from hammer2_proofs.plain.votes.arguments import Arguments
-from hammer2_proofs.plain.votes.counterexample import Function, Replay, Subject, is_equation
-from hammer2_proofs.plain.votes.interpreter import VoteInterpreter
-from hammer2_proofs.plain.votes.majority import use_the_majority
+from hammer2_proofs.interpreter.runs import SET_ORDER, Ending, Failure, Refusal
+from hammer2_proofs.interpreter.values import Value, concrete, is_object, options
+from hammer2_proofs.interpreter.visits import Statement, Visits, reached
+from hammer2_proofs.port.folder import Port, postconditions_of, preconditions_of
+from hammer2_proofs.port.goal import Goal, Kind
+from hammer2_proofs.smt.obligations import MOSTLY_BOOLEAN
+from hammer2_proofs.votes import theorems
+from hammer2_proofs.votes.arguments import Arguments
+from hammer2_proofs.votes.counterexample import Function, Replay, Subject, is_equation
+from hammer2_proofs.votes.interpreter import VoteInterpreter
+from hammer2_proofs.votes.majority import use_the_majority
 
 Names = dict[str, Value]
 

@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 import z3
 
-from hammer2_proofs.engines.interpreter.circuit import FALSE, Condition, atom, both, either, implies, same, term
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.circuit import FALSE, Condition, atom, both, either, implies, same, term
+from hammer2_proofs.interpreter.unknowns import Unknowns
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

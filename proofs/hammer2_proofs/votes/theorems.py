@@ -8,9 +8,7 @@ A theorem returns a bool, or the value that it found and the value that must equ
 from collections.abc import Callable, Hashable
 from typing import Any, NamedTuple
 
-from hammer2_spec.original.decision.configuration import Slot, Verdict
-from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import (
     CHAIN_DAMAGED,
     CLUSTER_RDOK,
@@ -20,6 +18,8 @@ from hammer2_spec.vocabulary import (
     Error,
     PfsType,
 )
+from hammer2_spec.vote.configuration import Slot, Verdict
+from hammer2_spec.vote.resolve import resolve
 
 Equal = tuple[object, object]
 GROUPS = ((PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE))

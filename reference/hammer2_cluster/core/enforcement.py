@@ -20,7 +20,7 @@ import icontract
 from icontract._checkers import _create_violation_error, find_checker
 from icontract._types import Contract
 
-from hammer2_spec.original.breach import Breach
+from hammer2_spec.breach import Breach
 
 Condition = Callable[..., object]
 Values = dict[str, Any]

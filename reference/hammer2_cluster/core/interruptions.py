@@ -26,7 +26,7 @@ def is_interruption(error: BaseException | None) -> bool:
 
 
 def _is_ours(frame: FrameType) -> bool:
-    return str(frame.f_globals.get("__name__")).startswith(("hammer2_cluster.", "hammer2_spec."))
+    return str(frame.f_globals.get("__name__")).startswith(("hammer2_cluster.", "hammer2_models.", "hammer2_spec."))
 
 
 def _code_of(handler: object) -> CodeType | None:

@@ -19,11 +19,11 @@ from hammer2_cluster.original.locking import error_of, focus_of
 from hammer2_cluster.original.membership import writable_at_once
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster
 from hammer2_cluster.original.runner import Runner, reach
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import accessors as effects
-from hammer2_spec.original.effects import writing
-from hammer2_spec.original.quorum_rules import ACCEPTANCE
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects import accessors as effects
+from hammer2_spec.effects import writing
+from hammer2_spec.quorum_rules import ACCEPTANCE
+from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag, enc_check
 
 

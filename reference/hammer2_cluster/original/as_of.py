@@ -18,9 +18,9 @@ from hammer2_cluster.original.matching import by_slot, element
 from hammer2_cluster.original.membership import believed, release
 from hammer2_cluster.original.objects import Cluster, ClusterItem, Pfs
 from hammer2_cluster.original.runner import Runner, wait_for
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import as_of as effects
-from hammer2_spec.original.effects import reference
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects import as_of as effects
+from hammer2_spec.effects import reference
 from hammer2_spec.vocabulary import ChainFlag, Lookup, PfsType, Resolve
 
 

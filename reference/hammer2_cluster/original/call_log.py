@@ -13,8 +13,8 @@ from typing import Any, Final
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, ClusterItem, Inode, Iocb, Pfs
-from hammer2_spec.original.cluster_rules import ChainView
-from hammer2_spec.original.effects.entry import Call, Gain, Search
+from hammer2_spec.cluster_rules import ChainView
+from hammer2_spec.effects.entry import Call, Gain, Search
 from hammer2_spec.vocabulary import Lookup, Resolve
 
 

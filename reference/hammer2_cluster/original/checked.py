@@ -3,10 +3,10 @@
 from hammer2_cluster.core import contracts
 from hammer2_cluster.core.outcomes import KernelAssert
 from hammer2_cluster.original import resolve as kernel
-from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.configuration import Configuration, Outcome, Verdict, validate
-from hammer2_spec.original.decision.properties import served
-from hammer2_spec.original.semantics import REPAIRED, Semantics, is_repaired
+from hammer2_spec.semantics import REPAIRED, Semantics, is_repaired
+from hammer2_spec.vote import resolve as specification
+from hammer2_spec.vote.configuration import Configuration, Outcome, Verdict, validate
+from hammer2_spec.vote.properties import served
 
 
 def the_configuration_is_valid(configuration: Configuration) -> bool:

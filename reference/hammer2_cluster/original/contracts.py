@@ -17,8 +17,8 @@ from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_spec.original import cluster_rules, quorum_rules
-from hammer2_spec.original.effects import (
+from hammer2_spec import cluster_rules, quorum_rules
+from hammer2_spec.effects import (
     conservation,
     entry,
     lock_order,
@@ -30,8 +30,8 @@ from hammer2_spec.original.effects import (
     verdicts,
     writing,
 )
-from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
-from hammer2_spec.original.semantics import ACROSS_CALLS, SEED, Semantics, all_but, repairs_of
+from hammer2_spec.quorum_rules import MAJORITY, QUORUM
+from hammer2_spec.semantics import ACROSS_CALLS, SEED, Semantics, all_but, repairs_of
 from hammer2_spec.vocabulary import ClusterFlag
 
 ONE_CALL: Final = repairs_of(all_but(*ACROSS_CALLS))

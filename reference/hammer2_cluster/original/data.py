@@ -16,11 +16,11 @@ from hammer2_cluster.original.locking import error_of, focus_of
 from hammer2_cluster.original.membership import soft_masters, view_of
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Runner
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.decision.configuration import ABSENT
-from hammer2_spec.original.effects import data as effects
-from hammer2_spec.original.effects import entry, reference
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects import data as effects
+from hammer2_spec.effects import entry, reference
 from hammer2_spec.vocabulary import ChainFlag, Error
+from hammer2_spec.vote.configuration import ABSENT
 
 
 @requires_a_focus

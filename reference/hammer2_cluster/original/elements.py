@@ -1,7 +1,7 @@
 """The element that a chain belongs to, and its damage."""
 
 from hammer2_cluster.original.objects import Chain
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, BrefType, Error
 
 KEY_BITS = 64

@@ -10,9 +10,9 @@ from hammer2_cluster.original.contracts import (
 from hammer2_cluster.original.elements import own_error
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner, reach
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import entry, reference
-from hammer2_spec.original.effects import life_cycle as effects
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects import entry, reference
+from hammer2_spec.effects import life_cycle as effects
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag
 
 

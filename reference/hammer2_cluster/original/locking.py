@@ -14,14 +14,14 @@ from hammer2_cluster.original.life_cycle import ref
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.resolve import resolve as decide
 from hammer2_cluster.original.runner import Runner, wait_for
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Outcome, Slot
-from hammer2_spec.original.effects import life_cycle, lock_order, reference, verdicts
-from hammer2_spec.original.effects import locking as effects
-from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec import quorum_rules
+from hammer2_spec.effects import life_cycle, lock_order, reference, verdicts
+from hammer2_spec.effects import locking as effects
+from hammer2_spec.quorum_rules import MAJORITY, QUORUM
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, ClusterFlag, Error, PfsType, Resolve
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Outcome, Slot
 
 
 @ensure(effects.only_a_block_table_votes_with_another_tid, costly=True)

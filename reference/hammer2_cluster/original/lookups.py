@@ -30,12 +30,12 @@ from hammer2_cluster.original.searches import (
     resolve_parent,
     search_members,
 )
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import life_cycle as life_cycle_effects
-from hammer2_spec.original.effects import lock_order, marks, reference, searches
-from hammer2_spec.original.effects import lookups as effects
-from hammer2_spec.original.effects import parent as parent_effects
-from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects import life_cycle as life_cycle_effects
+from hammer2_spec.effects import lock_order, marks, reference, searches
+from hammer2_spec.effects import lookups as effects
+from hammer2_spec.effects import parent as parent_effects
+from hammer2_spec.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import ClusterFlag, Lookup, Resolve
 
 

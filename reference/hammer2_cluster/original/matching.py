@@ -10,8 +10,8 @@ from hammer2_cluster.original.locking import error_of, slot_for, tid_of, type_of
 from hammer2_cluster.original.membership import SOFT_TYPES, follow_moved_parent, release, roster_of, view_of
 from hammer2_cluster.original.objects import Chain, Cluster
 from hammer2_cluster.original.runner import Runner
-from hammer2_spec.original.decision.configuration import ABSENT, Slot
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER, BrefFlag, BrefType, ChainFlag, ClusterFlag, PfsType
+from hammer2_spec.vote.configuration import ABSENT, Slot
 
 
 class Element(NamedTuple):

@@ -8,7 +8,7 @@ from hammer2_cluster.original.locking import nmasters_of, resolve, slots_of, tid
 from hammer2_cluster.original.objects import Chain, Cluster, ClusterItem
 from hammer2_cluster.original.resolve import resolve as decide
 from hammer2_cluster.original.runner import Runner, reach
-from hammer2_spec.original.votes.situation import Roster
+from hammer2_models.votes.situation import Roster
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, MAXCLUSTER, ClusterFlag, Error, PfsType
 
 QUORUM_TYPES = frozenset(votes.AT_THE_QUORUM)

@@ -24,11 +24,11 @@ from hammer2_cluster.original.membership import recheck, refusal, takes_writes
 from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.writes import begin_copy, begin_write, begin_write_under, end_write, write_members
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import marks, reference, writing
-from hammer2_spec.original.effects import modifying as effects
-from hammer2_spec.original.quorum_rules import ACCEPTANCE, QUORUM
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects import marks, reference, writing
+from hammer2_spec.effects import modifying as effects
+from hammer2_spec.quorum_rules import ACCEPTANCE, QUORUM
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, BrefType, ChainFlag, Error, InodeFlag, OpFlag
 
 INODE_PFS_SUBTYPE = 0x003

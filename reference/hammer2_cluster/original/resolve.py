@@ -6,9 +6,9 @@ NamedTuples, loops over slots, if, match and early return.
 
 from collections.abc import Sequence
 
-from hammer2_spec.original.decision.configuration import Outcome, Quorum, Slot, Verdict
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
+from hammer2_spec.vote.configuration import Outcome, Quorum, Slot, Verdict
 
 
 def pfs_type(slot: Slot, pfs_nmasters: int | None) -> int:

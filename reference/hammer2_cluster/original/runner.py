@@ -26,7 +26,7 @@ from typing import Protocol
 
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 
 type Step[Answer] = Callable[[int], Awaitable[Answer]]
 Until = Callable[[Collection[int]], bool]

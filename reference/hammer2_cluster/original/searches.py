@@ -23,7 +23,7 @@ from hammer2_cluster.original.membership import (
 from hammer2_cluster.original.objects import Cluster, ClusterItem
 from hammer2_cluster.original.resolve import resolve as decide
 from hammer2_cluster.original.runner import Runner, Step, Until
-from hammer2_spec.original.cluster_rules import is_same_pfs
+from hammer2_spec.cluster_rules import is_same_pfs
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, BrefType, ClusterFlag, Error
 
 

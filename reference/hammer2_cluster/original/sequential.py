@@ -11,7 +11,7 @@ from hammer2_cluster.core.interruptions import raise_hidden_interruption
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_cluster.original.runner import Step, Until
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 
 
 class _Answers[Answer]:

@@ -34,11 +34,11 @@ from hammer2_cluster.original.objects import Chain, Cluster, Inode
 from hammer2_cluster.original.runner import Runner, wait_for
 from hammer2_cluster.original.topology import detach
 from hammer2_cluster.original.writes import begin_snapshot, end_write, write_members
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import marks, reference
-from hammer2_spec.original.effects import snapshot as effects
-from hammer2_spec.original.effects.searches import deciding_foci
-from hammer2_spec.original.quorum_rules import MAJORITY, QUORUM
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects import marks, reference
+from hammer2_spec.effects import snapshot as effects
+from hammer2_spec.effects.searches import deciding_foci
+from hammer2_spec.quorum_rules import MAJORITY, QUORUM
 from hammer2_spec.vocabulary import BrefFlag, Delete, Error, Insert, OpFlag, PfsSubtype, PfsType
 
 UUID_BYTES = 16

@@ -34,10 +34,10 @@ from hammer2_cluster.original.writes import (
     without_access,
     write_members,
 )
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects import marks, reference, writing
-from hammer2_spec.original.effects import topology as effects
-from hammer2_spec.original.quorum_rules import ACCEPTANCE, MAJORITY, QUORUM
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects import marks, reference, writing
+from hammer2_spec.effects import topology as effects
+from hammer2_spec.quorum_rules import ACCEPTANCE, MAJORITY, QUORUM
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Delete, Error
 
 

@@ -1,6 +1,6 @@
 """The decisions of the operations besides resolve: the members to use, the end of a wait, the winner and the focus.
 
-These are pure functions in the dialect of ``resolve``. z3 proves ``hammer2_spec.original.votes.properties`` from this
+These are pure functions in the dialect of ``resolve``. z3 proves ``hammer2_models.votes.properties`` from this
 source, for all sizes at once. That proof needs all counting to be in ``is_more_than_half``, and all comparing of one
 member's answer with all the others to be in ``agreeing``. A set holds slot numbers.
 """
@@ -9,10 +9,10 @@ from collections.abc import Hashable
 from typing import NamedTuple
 
 from hammer2_cluster.original.resolve import outranks, quorum
-from hammer2_spec.original.decision.configuration import Slot
-from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.original.votes.situation import Roster
+from hammer2_models.votes.situation import Roster
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
+from hammer2_spec.vote.configuration import Slot
 
 AT_THE_QUORUM = (PfsType.MASTER, PfsType.SLAVE)
 """The types that are trusted only at the tid of a majority."""

@@ -17,7 +17,7 @@ from hammer2_cluster.reference.targets import check_key_is_free, is_in_a_wrong_s
 from hammer2_cluster.reference.transaction import Transaction
 from hammer2_cluster.storage.tree.deletion import destroy
 from hammer2_cluster.storage.tree.inode_data import is_direct
-from hammer2_spec.original.cluster_rules import is_locked, is_same_pfs
+from hammer2_spec.cluster_rules import is_locked, is_same_pfs
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Resolve
 
 _MAKING_WRITABLE: Final = (

@@ -28,8 +28,8 @@ from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.replication.outbox.marks import Conflict
 from hammer2_cluster.replication.resynchronization.resync import is_out_of_sync, sessions_by_epoch
 from hammer2_cluster.storage.tree.references import unaccounted
-from hammer2_spec.original.semantics import Semantics, semantics_of
-from hammer2_spec.replication.protocol.state import majority, syncing
+from hammer2_models.replication.protocol.state import majority, syncing
+from hammer2_spec.semantics import Semantics, semantics_of
 from hammer2_spec.vocabulary import MAXCLUSTER, ClusterFlag, PfsType
 
 MAX_CLIENTS: Final = 4

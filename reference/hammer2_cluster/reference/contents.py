@@ -30,8 +30,8 @@ from hammer2_cluster.storage.tree.check_codes import matches
 from hammer2_cluster.storage.tree.inode_data import TABLE_AT, InodeData, is_direct
 from hammer2_cluster.storage.tree.volume import entries_in
 from hammer2_cluster.storage.tree.volume_header import confirmed_tid, generations
-from hammer2_spec.original.effects.modifying import PFS_FSID, PFS_TYPE
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.effects.modifying import PFS_FSID, PFS_TYPE
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, EMBEDDED_BYTES, MAXCLUSTER, BrefType, PfsType
 
 FILE_NAME: Final = b"file"

@@ -17,7 +17,7 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.reference.links.engine import at_its_node
 from hammer2_cluster.reference.transaction import Transaction, WouldBlockError
 from hammer2_cluster.storage.tree.chain import StoredChain
-from hammer2_spec.original.cluster_rules import is_locked
+from hammer2_spec.cluster_rules import is_locked
 from hammer2_spec.vocabulary import BrefType, Lookup, Resolve
 
 _CLIMBING: Final = ("parent", "snapshot")

@@ -25,8 +25,8 @@ from hammer2_cluster.reference.peeking import content_of
 from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.inode_data import OP_FLAGS_AT
-from hammer2_spec.original.cluster_rules import is_locked
-from hammer2_spec.replication.protocol.state import majority
+from hammer2_models.replication.protocol.state import majority
+from hammer2_spec.cluster_rules import is_locked
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, INODE_BYTES, BrefType, ChainFlag, OpFlag
 
 _FLAGS_OF_A_WRITE: Final = ChainFlag.MODIFIED | ChainFlag.DELETED | ChainFlag.UNLINKED

@@ -20,7 +20,7 @@ from hammer2_cluster.reference.status import Decision, decision_of
 from hammer2_cluster.reference.targets import check_target
 from hammer2_cluster.reference.transaction import LockState, Target, Transaction
 from hammer2_cluster.replication.errors import ClusterError
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 
 
 class Lock:

@@ -14,8 +14,8 @@ from hammer2_cluster.reference.status import Decision
 from hammer2_cluster.reference.stepping import Request, SteppedEngine
 from hammer2_cluster.reference.transaction import LockState, Target, Transaction
 from hammer2_cluster.storage.files.directory import lock_again
-from hammer2_spec.original.cluster_rules import is_locked
-from hammer2_spec.replication.protocol.state import syncing
+from hammer2_models.replication.protocol.state import syncing
+from hammer2_spec.cluster_rules import is_locked
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, Lookup, PfsType
 
 

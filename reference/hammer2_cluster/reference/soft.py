@@ -24,7 +24,7 @@ from hammer2_cluster.replication.outbox.writing import NewFile
 from hammer2_cluster.replication.session.sessions import Unwritten
 from hammer2_cluster.replication.soft import EngineMember
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import ClusterFlag
 
 

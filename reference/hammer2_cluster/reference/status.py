@@ -11,7 +11,7 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_cluster.storage.tree.chains import StoredChains
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import ClusterFlag, PfsType
 
 

@@ -41,8 +41,8 @@ from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import UUID_BYTES
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.write_digest import SPOILED, Journal
-from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.replication.protocol.state import majority
+from hammer2_models.replication.protocol.state import majority
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 
 MAX_ROUNDS: Final = 10_000

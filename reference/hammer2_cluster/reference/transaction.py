@@ -27,7 +27,7 @@ from hammer2_cluster.replication.session.sessions import LOST, Unwritten
 from hammer2_cluster.storage.device.device import FullError
 from hammer2_cluster.storage.files.directory import lock_again, must_have_answered, shown, trusted
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.replication.protocol.state import majority
+from hammer2_models.replication.protocol.state import majority
 from hammer2_spec.vocabulary import Lookup
 
 type Command[Result] = Callable[[], Awaitable[Result]]

@@ -30,7 +30,7 @@ from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.chains import StoredChains
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.write_digest import Journal
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 
 
 class Mounted(NamedTuple):

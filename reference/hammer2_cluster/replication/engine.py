@@ -38,9 +38,9 @@ from hammer2_cluster.storage.device.queued import queue_of, wait_for_queues
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.write_digest import Journal
-from hammer2_spec.original.semantics import REPAIRED, Semantics
-from hammer2_spec.replication.participation import Member, may_go_on_without
-from hammer2_spec.replication.protocol.state import Phase, majority
+from hammer2_models.replication.participation import Member, may_go_on_without
+from hammer2_models.replication.protocol.state import Phase, majority
+from hammer2_spec.semantics import REPAIRED, Semantics
 
 GRACE_TICKS: Final = 200
 """How long a node may take to answer before it is evicted."""
@@ -188,7 +188,7 @@ class Engine[Scheduler: Threads | Inline]:
         return not self.queues[node].writes_through and self.can_do_without(node)
 
     def can_do_without(self, node: int) -> bool:
-        """Return whether writes may go on without a node, by the rule of ``hammer2_spec.replication.participation``."""
+        """Return whether writes may go on without a node, by ``hammer2_models.replication.participation``."""
         now = self.control.now
         # A recovery restamps the nodes in turn, so one that is waiting for its turn is as good as one that is done.
         restamped = {client.prior_tid: client.tid for client in now.clients() if client.phase is Phase.RECOVER}

@@ -38,9 +38,9 @@ from hammer2_cluster.storage.tree.making import close_volume, format_volume, ope
 from hammer2_cluster.storage.tree.members import Members, in_one_line, members_of
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
-from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+from hammer2_spec.vote.resolve import majority
 
 __all__ = ["Store"]
 

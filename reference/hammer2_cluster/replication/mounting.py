@@ -42,8 +42,8 @@ from hammer2_cluster.storage.tree.members import NOT_THERE, in_one_line
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, read_promise
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError, confirmed_tid, generations
-from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.replication.descent import Sighting
+from hammer2_models.replication.descent import Sighting
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 

@@ -28,8 +28,8 @@ from hammer2_cluster.original.runner import Step, Until
 from hammer2_cluster.runners.node import Errand, Fenced, Suspended, suspended
 from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
 from hammer2_cluster.runners.sources import read_all
-from hammer2_spec.original.cluster_rules import is_locked
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.cluster_rules import is_locked
+from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType, Resolve
 
 LONGEST_PAUSE: Final = 64

@@ -14,7 +14,7 @@ from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import QUEUE_LIMIT, Errand, Node, Suspended
 from hammer2_cluster.runners.nodes import Back, Gone, Mail, Nodes
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 
 TICK_SECONDS: Final = 0.01
 

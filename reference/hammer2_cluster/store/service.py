@@ -19,7 +19,7 @@ from hammer2_cluster.storage.device.device import Device
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice
 from hammer2_cluster.storage.device.queued import QueuedDevice
 from hammer2_cluster.storage.files.pfs import LABEL
-from hammer2_spec.replication.protocol.resynchronization import target_tid
+from hammer2_models.replication.protocol.resynchronization import target_tid
 
 __all__ = ["Client", "Served", "Service", "UnavailableError", "Unwritten"]
 

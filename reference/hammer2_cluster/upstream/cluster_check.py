@@ -4,8 +4,8 @@ The proofs lift this text to z3, so it keeps to the dialect. Upstream tries the 
 to 0; ``elect`` and ``move_focus`` compute the result of those rounds directly. ``vote.check`` adds the contracts.
 """
 
-from hammer2_spec.upstream.vote.calls import NO_CHAIN, Call, Chain, Result, Slot
-from hammer2_spec.upstream.vote.check import (
+from hammer2_models.upstream.vote.calls import NO_CHAIN, Call, Chain, Result, Slot
+from hammer2_models.upstream.vote.check import (
     count,
     error_free,
     failed,
@@ -17,7 +17,7 @@ from hammer2_spec.upstream.vote.check import (
     voters,
     votes_of,
 )
-from hammer2_spec.upstream.vote.constants import (
+from hammer2_models.upstream.vote.constants import (
     EDEADLK,
     EINPROGRESS,
     EIO,
@@ -42,7 +42,7 @@ from hammer2_spec.upstream.vote.constants import (
     WRSOFT,
     ZFLAGS,
 )  # fmt: skip
-from hammer2_spec.upstream.vote.repairs import Repairs
+from hammer2_models.upstream.vote.repairs import Repairs
 
 
 def check(call: Call, repairs: Repairs) -> Result:

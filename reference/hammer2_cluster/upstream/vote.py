@@ -6,11 +6,11 @@ from itertools import chain
 from hammer2_cluster.core import contracts
 from hammer2_cluster.upstream import cluster_check, xop
 from hammer2_cluster.upstream.xop import Xop, done, start
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.vote.calls import Call, Chain, Collected, Entry, Result
-from hammer2_spec.upstream.vote.check import PROPERTIES, assumed, success_needs_a_quorum
-from hammer2_spec.upstream.vote.constants import EINPROGRESS, NOWAIT, OK, TOP, WAITALL
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.vote.calls import Call, Chain, Collected, Entry, Result
+from hammer2_models.upstream.vote.check import PROPERTIES, assumed, success_needs_a_quorum
+from hammer2_models.upstream.vote.constants import EINPROGRESS, NOWAIT, OK, TOP, WAITALL
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 
 __all__ = ["check", "collect", "done", "feed", "scan", "start"]

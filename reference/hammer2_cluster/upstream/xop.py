@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from hammer2_cluster.upstream.cluster_check import check
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.vote.calls import NO_CHAIN, Call, Collected, Entry, Event, Run, Slot
-from hammer2_spec.upstream.vote.constants import (
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.vote.calls import NO_CHAIN, Call, Collected, Entry, Event, Run, Slot
+from hammer2_models.upstream.vote.constants import (
     EDEADLK,
     EINPROGRESS,
     EIO,
@@ -21,7 +21,7 @@ from hammer2_spec.upstream.vote.constants import (
     TOP,
     WAITALL,
 )
-from hammer2_spec.upstream.vote.repairs import Repairs
+from hammer2_models.upstream.vote.repairs import Repairs
 
 
 class Xop(NamedTuple):

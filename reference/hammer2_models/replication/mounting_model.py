@@ -9,7 +9,7 @@ The other nodes enter only through ``adopt``, so the theorem holds whichever of 
 from enum import IntEnum
 from typing import NamedTuple
 
-from hammer2_spec.replication.mounting import (
+from hammer2_models.replication.mounting import (
     INVALID,
     NONE,
     UNREADABLE,
@@ -24,7 +24,7 @@ from hammer2_spec.replication.mounting import (
     settling_order,
     unsettled_vote,
 )
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 
 class Phase(IntEnum):

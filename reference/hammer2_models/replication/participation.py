@@ -10,7 +10,7 @@ nodes, and therefore for any sequence of such choices.
 
 from typing import NamedTuple
 
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 
 class Member(NamedTuple):

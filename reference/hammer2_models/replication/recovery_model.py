@@ -1,4 +1,4 @@
-"""The theorem about ``hammer2_spec.replication.recovery``, and what it assumes of the disks.
+"""The theorem about ``hammer2_models.replication.recovery``, and what it assumes of the disks.
 
 `hammer2-cluster verify survival` proves each claim for 1 to 8 masters with any tids, in every situation that meets the
 assumptions. A situation follows one write. That write is arbitrary, so a claim about it holds for all writes.
@@ -9,7 +9,7 @@ size. That protocol has no restored images. ``s`` is a situation, and ``n`` the 
 
 from typing import NamedTuple
 
-from hammer2_spec.replication.recovery import NONE, Master, choose, is_readable, may_be_needed
+from hammer2_models.replication.recovery import NONE, Master, choose, is_readable, may_be_needed
 
 
 class Past(NamedTuple):

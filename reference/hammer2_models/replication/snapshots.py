@@ -10,7 +10,7 @@ written is outside the model.
 
 from typing import NamedTuple
 
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 
 def counts_as_holder(n: int, full_node: int, masters: int) -> bool:

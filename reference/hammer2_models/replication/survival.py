@@ -3,14 +3,14 @@
 An action returns the next state, or None if it is not enabled. Any enabled action may happen next, with any arguments,
 and a client or master may stop at any time. ``s`` is the state, ``c`` a client and ``n`` a master.
 `hammer2-cluster verify survival` proves the theorem at the end for any number of clients and masters, and proves within
-bounds that ``hammer2_spec.replication.protocol`` takes only these steps. No machine stores the ghost fields. ``voters``
-reads two of them, and says how a real client gets the same information.
+bounds that ``hammer2_models.replication.protocol`` takes only these steps. No machine stores the ghost fields.
+``voters`` reads two of them, and says how a real client gets the same information.
 """
 
 from enum import IntEnum
 from typing import NamedTuple, NewType
 
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 ClientId = NewType("ClientId", int)
 MasterId = NewType("MasterId", int)

@@ -13,7 +13,7 @@ for each. An action returns the next state, or None if it is not enabled.
 from enum import IntEnum
 from typing import NamedTuple
 
-from hammer2_spec.store.locking import (
+from hammer2_models.store.locking import (
     NodeLock,
     admits,
     after_grant,
@@ -23,7 +23,7 @@ from hammer2_spec.store.locking import (
     caches_are_valid,
     is_unchanged,
 )
-from hammer2_spec.transition_system import Action, Model, replaced
+from hammer2_models.transition_system import Action, Model, replaced
 
 PRESENT, NEW, EARLIER = 1, 2, 3
 BOTH = 3

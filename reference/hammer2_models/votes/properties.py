@@ -7,8 +7,8 @@ its result ``u``. z3 proves them for all situations that meet ``terms.is_counted
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
-from hammer2_spec.original.votes.terms import (
+from hammer2_models.votes.situation import Call, End, Member, Result, Situation
+from hammer2_models.votes.terms import (
     ACCESS,
     ALONE,
     REPLICAS,

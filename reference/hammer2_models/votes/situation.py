@@ -3,7 +3,7 @@
 from enum import IntEnum
 from typing import NamedTuple
 
-from hammer2_spec.original.decision.configuration import Slot
+from hammer2_spec.vote.configuration import Slot
 
 
 class Roster(NamedTuple):

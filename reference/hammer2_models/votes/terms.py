@@ -5,9 +5,9 @@
 
 from collections.abc import Hashable
 
-from hammer2_spec.original.decision.configuration import ABSENT, Slot
-from hammer2_spec.original.votes.situation import Call, Member, Roster, Situation
+from hammer2_models.votes.situation import Call, Member, Roster, Situation
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, ClusterFlag, PfsType
+from hammer2_spec.vote.configuration import ABSENT, Slot
 
 ACCESS = CLUSTER_RDOK | CLUSTER_WROK
 DECIDED = (

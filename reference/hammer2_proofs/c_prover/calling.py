@@ -12,6 +12,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from hammer2_models.upstream.vote.calls import Call, Result
+from hammer2_models.upstream.vote.notation import RANGES
 from hammer2_proofs.c_prover import prelude, words
 from hammer2_proofs.c_prover.declarations import Unit
 from hammer2_proofs.c_prover.guesses import Guesses
@@ -35,12 +37,10 @@ from hammer2_proofs.c_prover.program import (
 from hammer2_proofs.c_prover.statements import Translator
 from hammer2_proofs.c_prover.tokens import Sources
 from hammer2_proofs.c_prover.words import UNSET, Word
-from hammer2_proofs.engines.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation, optional
+from hammer2_proofs.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation, optional
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
-from hammer2_spec.upstream.vote.calls import Call, Result
-from hammer2_spec.upstream.vote.notation import RANGES
 from hammer2_spec.vocabulary import BrefType
+from hammer2_spec.vote.configuration import FOREIGN, Configuration, Outcome, Verdict
 
 type Case = Call | Configuration
 """An input, with concrete or symbolic fields."""

@@ -16,7 +16,7 @@ from typing import Final
 
 from pysat.solvers import Solver
 
-from hammer2_proofs.engines.smt.obligations import INTERRUPTED
+from hammer2_proofs.smt.obligations import INTERRUPTED
 
 type Literal = int
 """The number of an input or gate, negative for its negation."""

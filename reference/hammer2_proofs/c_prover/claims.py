@@ -11,21 +11,21 @@ from typing import Any, Final, NamedTuple, Protocol
 
 from hammer2_cluster.original.resolve import resolve
 from hammer2_cluster.upstream.cluster_check import check, looks_like
+from hammer2_models.upstream.vote.calls import Call, Chain, Result, Slot
+from hammer2_models.upstream.vote.check import FLAG_PROPERTIES, assumed, slot_order_is_irrelevant
+from hammer2_models.upstream.vote.constants import NULL, VOTERS
+from hammer2_models.upstream.vote.repairs import UPSTREAM, Repairs
 from hammer2_proofs.c_prover.calling import Case, Lifted, Variables
 from hammer2_proofs.c_prover.hypotheses import HYPOTHESES, OF_SEVERAL_NODES
 from hammer2_proofs.c_prover.prelude import DEBUG, DEBUG_PANIC_BIT
-from hammer2_proofs.engines.smt.values import Bits, Truth, conjunction, disjunction, equal, negation
-from hammer2_proofs.original.decision.inputs import any_configuration
-from hammer2_proofs.original.decision.questions import cases
+from hammer2_proofs.quorum.inputs import any_configuration
+from hammer2_proofs.quorum.questions import cases
+from hammer2_proofs.smt.values import Bits, Truth, conjunction, disjunction, equal, negation
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES as VOTE_PROPERTIES
 from hammer2_proofs.upstream.vote.obligations import any_call
-from hammer2_spec.original.decision.configuration import Outcome, Verdict
-from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, Property, sentence_of
-from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.upstream.vote.calls import Call, Chain, Result, Slot
-from hammer2_spec.upstream.vote.check import FLAG_PROPERTIES, assumed, slot_order_is_irrelevant
-from hammer2_spec.upstream.vote.constants import NULL, VOTERS
-from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.configuration import Outcome, Verdict
+from hammer2_spec.vote.properties import PROPERTIES, AnyProperty, Property, sentence_of
 
 DEFINED: Final = "defined_behaviour"
 EQUAL: Final = "equals_the_reference"

@@ -7,10 +7,10 @@ reaches the hypothesis. The predicates are lifted for the solver, and keep to th
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from hammer2_spec.upstream.vote import check
-from hammer2_spec.upstream.vote.calls import Call, Result
-from hammer2_spec.upstream.vote.check import a_finished_quorum_ends_the_scan, a_sound_quorum_succeeds
-from hammer2_spec.upstream.vote.constants import (
+from hammer2_models.upstream.vote import check
+from hammer2_models.upstream.vote.calls import Call, Result
+from hammer2_models.upstream.vote.check import a_finished_quorum_ends_the_scan, a_sound_quorum_succeeds
+from hammer2_models.upstream.vote.constants import (
     EDEADLK,
     EINPROGRESS,
     EIO,

@@ -43,7 +43,7 @@ from hammer2_proofs.c_prover.program import (
     outside,
 )
 from hammer2_proofs.c_prover.words import UNSET, Word
-from hammer2_proofs.engines.smt.values import Truth, conjunction, negation
+from hammer2_proofs.smt.values import Truth, conjunction, negation
 
 type Memory = dict[Variable, dict[Path, Word]]
 """The inner dictionaries are shared between states, and never changed."""

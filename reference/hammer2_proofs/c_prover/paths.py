@@ -14,7 +14,7 @@ from functools import cache
 from itertools import count
 from typing import Final
 
-from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, negation
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction, negation
 
 _SERIALS: Final = count()
 

@@ -9,8 +9,8 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
+from hammer2_models.upstream.vote import constants as vote
 from hammer2_spec import vocabulary
-from hammer2_spec.upstream.vote import constants as vote
 
 STANDARD: Final = """
 typedef signed char int8_t, s8; typedef unsigned char uint8_t, u_int8_t, u_char, u8;

@@ -20,9 +20,9 @@ from hammer2_proofs.c_prover.machine import MAX_ROUNDS
 from hammer2_proofs.c_prover.program import Integer, Place
 from hammer2_proofs.c_prover.propositional import Abstraction
 from hammer2_proofs.c_prover.samples import samples
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
-from hammer2_proofs.engines.smt.values import Bits, Truth, conjunction, disjunction, equal, negation
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import TIMEOUT_SECONDS, NotReproduced, Obligation, Read, Status, discharge
+from hammer2_proofs.smt.values import Bits, Truth, conjunction, disjunction, equal, negation
 
 SAMPLED_FROM: Final = 7
 """From this number of slots on, check is tested on random calls before its proof is tried."""

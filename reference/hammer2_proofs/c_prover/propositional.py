@@ -24,8 +24,8 @@ import numpy as np
 import z3
 
 from hammer2_proofs.c_prover.circuit import FALSE, PATTERNS, TRUE, Circuit, Literal, OutOfTime
-from hammer2_proofs.engines.smt.obligations import ASK, INTERRUPTED, Found
-from hammer2_proofs.engines.smt.values import Truth, concrete_truth, conjunction
+from hammer2_proofs.smt.obligations import ASK, INTERRUPTED, Found
+from hammer2_proofs.smt.values import Truth, concrete_truth, conjunction
 
 type Table = tuple[int, ...]
 """The value of a term for each value of the byte."""

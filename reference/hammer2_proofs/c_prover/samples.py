@@ -8,11 +8,11 @@ from functools import cache
 from random import Random
 from typing import Final
 
+from hammer2_models.upstream.vote.calls import Call
+from hammer2_models.upstream.vote.constants import MASTER, NULL, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM
 from hammer2_proofs.upstream.vote.cases import random_call
 from hammer2_proofs.upstream.vote.evaluation import answer
-from hammer2_spec.upstream.vote.calls import Call
-from hammer2_spec.upstream.vote.constants import MASTER, NULL, SLAVE, SOFT_MASTER, SOFT_SLAVE, SUPROOT
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM
 
 DRAWN: Final = 1000
 KEPT: Final = 40

@@ -19,8 +19,8 @@ from typing import Final, cast
 import z3
 
 from hammer2_proofs.c_prover.program import BOOL, LONG, Address, Index, Integer
-from hammer2_proofs.engines.smt import values
-from hammer2_proofs.engines.smt.values import Bits, Number, Truth, choose_truth, conjunction, disjunction, negation
+from hammer2_proofs.smt import values
+from hammer2_proofs.smt.values import Bits, Number, Truth, choose_truth, conjunction, disjunction, negation
 
 
 @dataclass(frozen=True)

@@ -1,1 +1,1 @@
-"""The tools that the checks of all subjects share: the lifter, the model checker and mutation testing."""
+"""The model checker and mutation testing, which the checks of several subjects use."""

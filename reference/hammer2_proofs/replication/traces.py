@@ -13,10 +13,10 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS
+from hammer2_models.replication import survival as page
+from hammer2_models.replication.survival import Epoch, Tid, Write
+from hammer2_proofs.common.promises import Promise, Violation
 from hammer2_proofs.replication.survival.notation import shown
-from hammer2_proofs.support.promises import Promise, Violation
-from hammer2_spec.replication import survival as page
-from hammer2_spec.replication.survival import Epoch, Tid, Write
 
 PROMISE: Final = Promise("the disks, acknowledgements and reads are a run of the proved protocol")
 

@@ -1,6 +1,6 @@
 """Explore the node lock for two clients, three masters and a slave, and show that each mechanism is needed."""
 
-# The model and its mechanisms are in ``hammer2_spec.store.locking_model``. ``found.never`` lists the actions and
+# The model and its mechanisms are in ``hammer2_models.store.locking_model``. ``found.never`` lists the actions and
 # witnesses that the search did not reach. There must be none, or the invariants might hold vacuously.
 
 import sys
@@ -8,11 +8,11 @@ from typing import Final
 
 import click
 
+from hammer2_models.store.locking_model import DESCRIPTIONS, MECHANISMS, Setup, State, locking_model
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec.store.locking_model import DESCRIPTIONS, MECHANISMS, Setup, State, locking_model
-from hammer2_spec.transition_system import Model
 
 MASTERS, SLAVES = 3, 1
 _MEMORY_BYTES: Final = 1 << 30

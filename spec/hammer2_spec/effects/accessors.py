@@ -4,8 +4,8 @@ from collections.abc import Callable
 from dataclasses import fields, replace
 from typing import Any
 
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, flags_text
-from hammer2_spec.original.cluster_rules import (
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text, equal, flags_text
+from hammer2_spec.cluster_rules import (
     ChainView,
     ClusterView,
     RunnerView,
@@ -14,9 +14,9 @@ from hammer2_spec.original.cluster_rules import (
     focus_of,
     members_of,
 )
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import writable_slots
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.quorum_rules import writable_slots
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import OFF_MASK_RADIX, ChainFlag
 
 

@@ -5,9 +5,9 @@ A member is *complete* if a vote trusts it and its whole subtree is intact. No v
 
 from collections.abc import Callable
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, is_not_locked, members_of
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import trusted_slots, type_in
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, is_not_locked, members_of
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.quorum_rules import trusted_slots, type_in
 from hammer2_spec.vocabulary import ChainFlag, PfsType
 
 

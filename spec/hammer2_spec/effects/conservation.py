@@ -6,9 +6,9 @@ A cluster holds one reference on each member for each of its own references, and
 from collections import defaultdict
 from typing import Final
 
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, chains_of
-from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text
+from hammer2_spec.cluster_rules import ChainView, ClusterView, chains_of
+from hammer2_spec.effects.entry import Old
 from hammer2_spec.vocabulary import ClusterFlag
 
 _LOCKED: Final = int(ClusterFlag.LOCKED)

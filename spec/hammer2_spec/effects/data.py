@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 from typing import Final, Protocol
 
-from hammer2_spec.original.breach import (
+from hammer2_spec.breach import (
     Breach,
     Holds,
     Stage,
@@ -14,9 +14,9 @@ from hammer2_spec.original.breach import (
     set_text,
     slot_text,
 )
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, focus_of, members_of
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import (
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, focus_of, members_of
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.quorum_rules import (
     DECIDING_ALONE,
     readable_slots,
     slots_at_the_tid_of,

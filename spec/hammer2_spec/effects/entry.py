@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple, Protocol
 
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, PfsView, focus_of, members_of
+from hammer2_spec.cluster_rules import ChainView, ClusterView, PfsView, focus_of, members_of
 
 Gain = tuple[ChainView, int, int]
 """A chain, and the references and locks that a call has given to the client. Negative numbers are releases."""

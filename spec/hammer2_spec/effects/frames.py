@@ -7,9 +7,9 @@ postcondition can do neither, so only ``conform`` evaluates them. Its tests run 
 from collections.abc import Callable, Collection, Mapping
 from typing import Any, Final, NamedTuple
 
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.breach import (
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec import quorum_rules
+from hammer2_spec.breach import (
     Breach,
     Holds,
     Stage,
@@ -21,11 +21,11 @@ from hammer2_spec.original.breach import (
     same_slots,
     set_text,
 )
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of, owner_of
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.lock_order import waits
-from hammer2_spec.original.effects.marks import failed_chains
-from hammer2_spec.original.effects.verdicts import (
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of, owner_of
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.effects.lock_order import waits
+from hammer2_spec.effects.marks import failed_chains
+from hammer2_spec.effects.verdicts import (
     focus_text,
     has_a_permitted_focus,
     has_the_flags_of_a_vote,

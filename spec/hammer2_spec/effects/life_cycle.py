@@ -1,7 +1,7 @@
 """The effects of from_chain, ref, drop, wait and copy."""
 
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, error_text, flags_text
-from hammer2_spec.original.cluster_rules import (
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text, equal, error_text, flags_text
+from hammer2_spec.cluster_rules import (
     ChainView,
     ClusterView,
     RunnerView,
@@ -10,7 +10,7 @@ from hammer2_spec.original.cluster_rules import (
     members_of,
     own_error,
 )
-from hammer2_spec.original.effects.entry import Call, Old
+from hammer2_spec.effects.entry import Call, Old
 from hammer2_spec.vocabulary import BrefType, ClusterFlag
 
 

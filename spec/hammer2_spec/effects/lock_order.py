@@ -16,9 +16,9 @@ Callers with several threads need the duties and the order of locks in docs/how-
 from collections import Counter
 from collections.abc import Collection, Iterator
 
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, is_same_pfs, owner_of
-from hammer2_spec.original.effects.entry import Old
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text
+from hammer2_spec.cluster_rules import ChainView, ClusterView, is_same_pfs, owner_of
+from hammer2_spec.effects.entry import Old
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag
 
 

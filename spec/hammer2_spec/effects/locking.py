@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.breach import (
+from hammer2_spec import quorum_rules
+from hammer2_spec.breach import (
     Breach,
     Holds,
     Stage,
@@ -15,10 +15,10 @@ from hammer2_spec.original.breach import (
     set_text,
     slot_text,
 )
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_locked, members_of
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.life_cycle import is_locked_if
-from hammer2_spec.original.effects.verdicts import focus_text, has_a_permitted_focus, has_the_flags_of_a_vote
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_locked, members_of
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.effects.life_cycle import is_locked_if
+from hammer2_spec.effects.verdicts import focus_text, has_a_permitted_focus, has_the_flags_of_a_vote
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, BrefType, Resolve
 
 

@@ -1,8 +1,8 @@
 """The effects of lookup_init, lookup_done, lookup and next. The clauses of a scan get its element as ``cluster``."""
 
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.breach import (
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec import quorum_rules
+from hammer2_spec.breach import (
     Breach,
     Holds,
     Stage,
@@ -14,12 +14,12 @@ from hammer2_spec.original.breach import (
     same_slots,
     set_text,
 )
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.life_cycle import has_its_ddflag, has_the_members_of, is_derived, is_locked_if
-from hammer2_spec.original.effects.lock_order import key_after
-from hammer2_spec.original.effects.locking import are_locked_as, cannot_serve
-from hammer2_spec.original.effects.searches import (
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, members_of
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.effects.life_cycle import has_its_ddflag, has_the_members_of, is_derived, is_locked_if
+from hammer2_spec.effects.lock_order import key_after
+from hammer2_spec.effects.locking import are_locked_as, cannot_serve
+from hammer2_spec.effects.searches import (
     agreeing_slots,
     answers_text,
     electorate_of,
@@ -32,7 +32,7 @@ from hammer2_spec.original.effects.searches import (
     votes_text,
     winning_slots,
 )
-from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote, is_refused
+from hammer2_spec.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote, is_refused
 from hammer2_spec.vocabulary import Lookup, Resolve
 
 Found = tuple[ClusterView | None, int]

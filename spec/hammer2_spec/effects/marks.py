@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, set_text
-from hammer2_spec.original.cluster_rules import (
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text, set_text
+from hammer2_spec.cluster_rules import (
     ChainView,
     ClusterView,
     RunnerView,
@@ -12,12 +12,12 @@ from hammer2_spec.original.cluster_rules import (
     marked_slots,
     owner_of,
 )
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.modifying import has_the_edit
-from hammer2_spec.original.effects.topology import Created, creations
-from hammer2_spec.original.effects.verdicts import has_true_synced_flags
-from hammer2_spec.original.effects.writing import disconnected, modified_parents, taking_slots
-from hammer2_spec.original.quorum_rules import type_in
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.effects.modifying import has_the_edit
+from hammer2_spec.effects.topology import Created, creations
+from hammer2_spec.effects.verdicts import has_true_synced_flags
+from hammer2_spec.effects.writing import disconnected, modified_parents, taking_slots
+from hammer2_spec.quorum_rules import type_in
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, PfsType
 
 GROUPS: Final = ((PfsType.MASTER, PfsType.SLAVE), (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE))

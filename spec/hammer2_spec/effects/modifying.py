@@ -2,12 +2,12 @@
 
 from typing import Final, Protocol
 
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.breach import Breach, Holds, Stage, all_hold, chain_text, flags_text
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView
-from hammer2_spec.original.effects.entry import Call, Old
-from hammer2_spec.original.effects.writing import granted_access, have_taken, lacks_the_write, writable_members
-from hammer2_spec.original.quorum_rules import are_enough
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.breach import Breach, Holds, Stage, all_hold, chain_text, flags_text
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView
+from hammer2_spec.effects.entry import Call, Old
+from hammer2_spec.effects.writing import granted_access, have_taken, lacks_the_write, writable_members
+from hammer2_spec.quorum_rules import are_enough
 from hammer2_spec.vocabulary import BrefType, ChainFlag, InodeFlag, OpFlag
 
 # The fields of hammer2_inode_data. The implementation has its own offsets, so a wrong one cannot confirm itself.

@@ -3,15 +3,15 @@
 from collections.abc import Collection, Hashable, Iterator, Mapping
 from typing import NamedTuple
 
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, same_slots
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_same_pfs, members_of
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.life_cycle import has_its_ddflag
-from hammer2_spec.original.effects.locking import are_locked_as
-from hammer2_spec.original.effects.searches import element_of, votes_text, winning_slots
-from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote, is_refused
-from hammer2_spec.original.quorum_rules import foci_among, type_in
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text, equal, same_slots
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_same_pfs, members_of
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.effects.life_cycle import has_its_ddflag
+from hammer2_spec.effects.locking import are_locked_as
+from hammer2_spec.effects.searches import element_of, votes_text, winning_slots
+from hammer2_spec.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote, is_refused
+from hammer2_spec.quorum_rules import foci_among, type_in
 from hammer2_spec.vocabulary import BrefFlag, PfsType, Resolve
 
 # ---- the locks

@@ -6,14 +6,14 @@ also hold with late nodes or fewer repairs. So the store and the reference clust
 
 from typing import Any, Final, Protocol, cast
 
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView
-from hammer2_spec.original.effects import data, searches, topology, writing
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.lookups import Found
-from hammer2_spec.original.effects.marks import GROUPS, marks_of
-from hammer2_spec.original.semantics import SEED
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec import quorum_rules
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView
+from hammer2_spec.effects import data, searches, topology, writing
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.effects.lookups import Found
+from hammer2_spec.effects.marks import GROUPS, marks_of
+from hammer2_spec.semantics import SEED
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, CLUSTER_ZFLAGS, ChainFlag, ClusterFlag, Error, Modify
 
 _OTHER_FLAGS: Final = ~int(CLUSTER_ZFLAGS | ClusterFlag.LOCKED)

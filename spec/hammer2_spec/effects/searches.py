@@ -7,13 +7,13 @@ key is on a majority, because any two majorities share a node. So that answer is
 from collections.abc import Collection, Hashable, Mapping
 from typing import NamedTuple
 
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.breach import set_text
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, members_of
-from hammer2_spec.original.effects.entry import Call, Old
-from hammer2_spec.original.effects.lock_order import covers, key_after
-from hammer2_spec.original.quorum_rules import DECIDING_ALONE, is_majority, masters_of, type_in
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec import quorum_rules
+from hammer2_spec.breach import set_text
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, members_of
+from hammer2_spec.effects.entry import Call, Old
+from hammer2_spec.effects.lock_order import covers, key_after
+from hammer2_spec.quorum_rules import DECIDING_ALONE, is_majority, masters_of, type_in
 from hammer2_spec.vocabulary import PfsType
 
 

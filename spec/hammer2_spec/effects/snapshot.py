@@ -2,14 +2,14 @@
 
 from typing import NamedTuple
 
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, error_text, flags_text, set_text
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_damaged, members_of
-from hammer2_spec.original.effects import writing
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.effects.modifying import BLOCK_TABLE, OP_FLAGS, PFS_CLID, PFS_FSID, PFS_SUBTYPE, PFS_TYPE
-from hammer2_spec.original.effects.searches import winning_slots
-from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
+from hammer2_spec import quorum_rules
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text, equal, error_text, flags_text, set_text
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, chains_of, is_damaged, members_of
+from hammer2_spec.effects import writing
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.effects.modifying import BLOCK_TABLE, OP_FLAGS, PFS_CLID, PFS_FSID, PFS_SUBTYPE, PFS_TYPE
+from hammer2_spec.effects.searches import winning_slots
+from hammer2_spec.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
 from hammer2_spec.vocabulary import BrefFlag, Delete, Insert, OpFlag, PfsSubtype, PfsType
 
 

@@ -2,9 +2,9 @@
 
 from collections.abc import Mapping
 
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, equal, error_text, flags_text, set_text
-from hammer2_spec.original.cluster_rules import (
+from hammer2_spec import quorum_rules
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text, equal, error_text, flags_text, set_text
+from hammer2_spec.cluster_rules import (
     ChainView,
     ClusterView,
     RunnerView,
@@ -12,10 +12,10 @@ from hammer2_spec.original.cluster_rules import (
     chains_of,
     error_free_members,
 )
-from hammer2_spec.original.effects.entry import Call, Old
-from hammer2_spec.original.effects.life_cycle import has_its_ddflag, is_derived, is_locked_if
-from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
-from hammer2_spec.original.effects.writing import (
+from hammer2_spec.effects.entry import Call, Old
+from hammer2_spec.effects.life_cycle import has_its_ddflag, is_derived, is_locked_if
+from hammer2_spec.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
+from hammer2_spec.effects.writing import (
     granted_access,
     have_taken,
     is_hopeless,

@@ -6,11 +6,10 @@ A cluster with an error is *refused*. No caller may use it, so the number of its
 from collections.abc import Collection
 from typing import Final
 
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, error_text, flags_text, set_text, slot_text
-from hammer2_spec.original.cluster_rules import ClusterView, RunnerView, members_of
-from hammer2_spec.original.decision.configuration import FOREIGN
-from hammer2_spec.original.effects.entry import Old
-from hammer2_spec.original.quorum_rules import (
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text, error_text, flags_text, set_text, slot_text
+from hammer2_spec.cluster_rules import ClusterView, RunnerView, members_of
+from hammer2_spec.effects.entry import Old
+from hammer2_spec.quorum_rules import (
     ACCESS,
     focus_slot_of,
     permitted_foci,
@@ -19,6 +18,7 @@ from hammer2_spec.original.quorum_rules import (
     type_in,
 )
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
+from hammer2_spec.vote.configuration import FOREIGN
 
 SYNCED: Final = int(ClusterFlag.MSYNCED | ClusterFlag.SSYNCED)
 

@@ -7,11 +7,11 @@ is still writable has the change. Together they say that a write reaches every a
 from collections.abc import Mapping
 from typing import Final
 
-from hammer2_spec.original.breach import Breach, Holds, Stage, chain_text, error_text, flags_text, set_text
-from hammer2_spec.original.cluster_rules import ChainView, ClusterView, RunnerView, members_of
-from hammer2_spec.original.effects.entry import Call, Old
-from hammer2_spec.original.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
-from hammer2_spec.original.quorum_rules import are_enough, slots_with, writable_slots
+from hammer2_spec.breach import Breach, Holds, Stage, chain_text, error_text, flags_text, set_text
+from hammer2_spec.cluster_rules import ChainView, ClusterView, RunnerView, members_of
+from hammer2_spec.effects.entry import Call, Old
+from hammer2_spec.effects.verdicts import has_a_permitted_focus, has_the_flags_of_a_vote
+from hammer2_spec.quorum_rules import are_enough, slots_with, writable_slots
 from hammer2_spec.vocabulary import CLUSTER_WROK, ChainFlag, Error
 
 _WRITES: Final = ("modify", "resize", "rename", "delete")

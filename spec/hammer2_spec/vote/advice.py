@@ -8,7 +8,7 @@ worse if no property then fails on an input where it held before, so a port may 
 
 from typing import Final
 
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS, Semantics
+from hammer2_spec.semantics import RESOLVE_REPAIRS, Semantics
 
 RESOLVE_GROUPS: Final = (
     ("honest_access",),

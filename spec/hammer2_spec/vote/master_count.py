@@ -6,8 +6,9 @@ number of slots configured as masters. Those properties then hold for the raised
 
 from dataclasses import replace
 
-from hammer2_spec.original.decision.configuration import Configuration, Verdict
-from hammer2_spec.original.decision.properties import (
+from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import Configuration, Verdict
+from hammer2_spec.vote.properties import (
     PROPERTIES,
     PairProperty,
     both_served,
@@ -15,7 +16,6 @@ from hammer2_spec.original.decision.properties import (
     masters_in_existence,
     two_views_of_one_pfs,
 )
-from hammer2_spec.vocabulary import PfsType
 
 
 def with_raised_count(configuration: Configuration) -> Configuration:

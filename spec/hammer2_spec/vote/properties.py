@@ -1,4 +1,4 @@
-"""The properties of resolve. Each cites the claims that it formalizes, which ``hammer2_spec.original.claims`` lists.
+"""The properties of resolve. Each cites the claims that it formalizes, which ``hammer2_spec.claims`` lists.
 
 A *configuration* is the input of resolve, and a *verdict* its output. A *view* is the configuration that one client
 sees; two clients of one PFS may reach different nodes. The C macros *rdok* and *wrok* test for read and write access,
@@ -14,9 +14,9 @@ In a pair, ``verdict`` belongs to the configuration ``first``, and ``then`` to `
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.original.decision.resolve import majority, member_type, members, outranks, votes_at
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag, Error, PfsType
+from hammer2_spec.vote.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.vote.resolve import majority, member_type, members, outranks, votes_at
 
 
 @dataclass(frozen=True)

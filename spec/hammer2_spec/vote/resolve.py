@@ -7,9 +7,9 @@ Semantics: the branch taken when a repair is off is the original's behaviour.
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 
-from hammer2_spec.original.decision.configuration import Outcome, Quorum, Slot, Verdict
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, ClusterFlag, Error, PfsType
+from hammer2_spec.vote.configuration import Outcome, Quorum, Slot, Verdict
 
 
 def member_type(slot: Slot, pfs_nmasters: int | None) -> int:

@@ -18,7 +18,7 @@ from hammer2_oracle.conform.output.divergence import OperationDivergence, read
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.selfcheck.fuzz.record import failing_before
 from hammer2_oracle.terminal.files import require_writable, require_writable_directory
-from hammer2_spec.original.semantics import SEED
+from hammer2_spec.semantics import SEED
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs_a_memory_limit

@@ -13,10 +13,10 @@ from hammer2_oracle.conform.port.messages import answer
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.resolve.properties import PropertyJudge
 from hammer2_oracle.conform.resolve.shrinking import smallest
-from hammer2_spec.original.decision.configuration import Configuration, Slot
-from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import SEED
+from hammer2_spec.semantics import SEED
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import Configuration, Slot
+from hammer2_spec.vote.resolve import resolve
 
 CRASH = ProtocolError(ProtocolErrorKind.DIED, "killed by SIGSEGV")
 ONE_MASTER = Configuration((Slot(True, PfsType.MASTER, 7, 0),), 1, None, 4)

@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.core.program import quoted
 from hammer2_oracle.cli import main
 from hammer2_oracle.conform.output.divergence import read
+from hammer2_proofs.support.command_lines import quoted
 from tests.support.paths import PORTS
 from tests.support.waiting import wait_until
 

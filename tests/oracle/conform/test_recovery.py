@@ -16,8 +16,8 @@ from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.recovery.campaigns import first_failure, planned
 from hammer2_oracle.conform.recovery.stand_ins import OPERATIONS
 from hammer2_oracle.terminal.earlier_outputs import Output
-from hammer2_spec.original.semantics import REPAIRED
-from tests.plain.wrong_copies import WRONG_COPIES
+from hammer2_spec.semantics import REPAIRED
+from tests.proofs.wrong_copies import WRONG_COPIES
 from tests.support.port_kit import replace_once
 
 pytestmark = pytest.mark.slow

@@ -14,15 +14,15 @@ from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.conform.vote.baseline import Baseline
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec.original.decision.configuration import Configuration
-from hammer2_spec.original.decision.properties import PROPERTIES
+from hammer2_spec.vote.configuration import Configuration
+from hammer2_spec.vote.properties import PROPERTIES
 from tests.support.paths import PORTS
 
 pytestmark = pytest.mark.slow
 
 PORT = """
 from hammer2_cluster.original.resolve import resolve as reference
-from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.semantics import REPAIRED, SEED
 
 def resolve(slots, nmasters, prior, flags, semantics):
     verdict = reference(slots, {nmasters}, prior, flags, {semantics})

@@ -16,7 +16,7 @@ from hammer2_oracle.operations.kind import decode, draw_before
 from hammer2_oracle.operations.record import OPERATIONS, Trace, schema
 from hammer2_oracle.operations.recorded import RecordedWorld
 from hammer2_oracle.operations.replay import Divergence, check_trace
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from tests.support.paths import ROOT
 
 GOLDEN = ROOT / "data" / "golden" / "traces-public.jsonl.xz"

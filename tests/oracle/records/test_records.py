@@ -23,8 +23,8 @@ from hammer2_oracle.records.kinds import KINDS, kind_named, read_records
 from hammer2_oracle.records.reading import LINE_LIMIT, PIECE, Lines, Unreadable, key_twice
 from hammer2_oracle.schemas import SCHEMAS, text_of
 from hammer2_oracle.testing import configurations
-from hammer2_spec.original.decision.configuration import Configuration
-from hammer2_spec.original.semantics import SEED
+from hammer2_spec.semantics import SEED
+from hammer2_spec.vote.configuration import Configuration
 from tests.support.paths import ROOT
 
 GOLDEN = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"

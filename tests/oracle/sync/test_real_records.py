@@ -8,17 +8,17 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.upstream.sync.thread import synchronize
+from hammer2_models.upstream.sync.assumptions import assumed
+from hammer2_models.upstream.sync.findings import THREE_PATCHES
+from hammer2_models.upstream.sync.repairs import parse
+from hammer2_models.upstream.sync.runs import DATA, DIRENT, Case, Event, Tree
+from hammer2_models.upstream.vote.constants import INODE, MASTER, SLAVE
 from hammer2_oracle import schemas
 from hammer2_oracle.cli import main
 from hammer2_oracle.selfcheck.verify.steps import STEP_3
 from hammer2_oracle.sync import kind
 from hammer2_proofs.upstream.sync.evaluation import history_of
 from hammer2_proofs.upstream.sync.worlds import ALL, Bounds, worlds
-from hammer2_spec.upstream.sync.assumptions import assumed
-from hammer2_spec.upstream.sync.findings import THREE_PATCHES
-from hammer2_spec.upstream.sync.repairs import parse
-from hammer2_spec.upstream.sync.runs import DATA, DIRENT, Case, Event, Tree
-from hammer2_spec.upstream.vote.constants import INODE, MASTER, SLAVE
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 

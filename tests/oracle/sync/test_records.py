@@ -11,11 +11,11 @@ import msgspec
 import pytest
 
 from hammer2_cluster.upstream.sync.thread import synchronize
+from hammer2_models.upstream.sync.repairs import REPAIRED
 from hammer2_oracle import schemas
 from hammer2_oracle.cli import main
 from hammer2_oracle.sync.records import SyncRecord, record_of
 from hammer2_proofs.upstream.sync.worlds import with_limit
-from hammer2_spec.upstream.sync.repairs import REPAIRED
 from tests.support.paths import ROOT
 
 

@@ -10,12 +10,12 @@ from itertools import islice
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.upstream.vote.findings import FINDINGS
+from hammer2_models.upstream.vote.repairs import UPSTREAM, parse
 from hammer2_oracle.cli import main
 from hammer2_oracle.vote.kind import CHECK, COLLECT
 from hammer2_proofs.support.paths import DATA
 from hammer2_proofs.upstream.vote.evaluation import violated
-from hammer2_spec.upstream.vote.findings import FINDINGS
-from hammer2_spec.upstream.vote.repairs import UPSTREAM, parse
 from tests.support.paths import ROOT
 
 FILES = {name: DATA / "golden" / f"{name}-public.jsonl.xz" for name in ("check", "collect")}

@@ -7,11 +7,11 @@ from functools import partial
 
 import z3
 
-from hammer2_proofs.engines.interpreter.circuit import TRUE, Model, scope, term
-from hammer2_proofs.engines.interpreter.interpreter import Interpreter
-from hammer2_proofs.engines.interpreter.runs import Refusal
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import (
+from hammer2_proofs.interpreter.circuit import TRUE, Model, scope, term
+from hammer2_proofs.interpreter.interpreter import Interpreter
+from hammer2_proofs.interpreter.runs import Refusal
+from hammer2_proofs.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.values import (
     Bytes,
     Collection,
     concrete,

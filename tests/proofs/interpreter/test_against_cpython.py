@@ -6,12 +6,12 @@ from contextlib import suppress
 
 import pytest
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import atom, scope, solve
-from hammer2_proofs.engines.interpreter.interpreter import Interpreter
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import concrete
-from tests.proofs.engines.interpreter.generated_programs import compare_with_cpython
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.circuit import atom, scope, solve
+from hammer2_proofs.interpreter.interpreter import Interpreter
+from hammer2_proofs.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.values import concrete
+from tests.proofs.interpreter.generated_programs import compare_with_cpython
 
 
 @pytest.mark.parametrize(

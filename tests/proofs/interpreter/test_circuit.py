@@ -2,7 +2,7 @@
 
 import z3
 
-from hammer2_proofs.engines.interpreter.circuit import Inquiry, atom, scope
+from hammer2_proofs.interpreter.circuit import Inquiry, atom, scope
 
 
 def test_a_case_that_only_fractions_can_have_is_excluded():

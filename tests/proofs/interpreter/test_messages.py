@@ -4,10 +4,10 @@ from types import NoneType
 
 import pytest
 
-from hammer2_proofs.engines.interpreter.circuit import TRUE, scope, solve
-from hammer2_proofs.engines.interpreter.messages import Messages
-from hammer2_proofs.engines.interpreter.runs import Failure, Refusal
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.circuit import TRUE, scope, solve
+from hammer2_proofs.interpreter.messages import Messages
+from hammer2_proofs.interpreter.runs import Failure, Refusal
+from hammer2_proofs.interpreter.unknowns import Unknowns
 
 HEAD = """
 import logging

@@ -2,12 +2,12 @@
 
 import pytest
 
-from hammer2_proofs.engines.interpreter import limits
-from hammer2_proofs.engines.interpreter.circuit import TRUE, scope, solve
-from hammer2_proofs.engines.interpreter.interpreter import Interpreter
-from hammer2_proofs.engines.interpreter.modules import checked
-from hammer2_proofs.engines.interpreter.runs import SET_ORDER, Assertion, Failure, Refusal
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter import limits
+from hammer2_proofs.interpreter.circuit import TRUE, scope, solve
+from hammer2_proofs.interpreter.interpreter import Interpreter
+from hammer2_proofs.interpreter.modules import checked
+from hammer2_proofs.interpreter.runs import SET_ORDER, Assertion, Failure, Refusal
+from hammer2_proofs.interpreter.unknowns import Unknowns
 from hammer2_spec import vocabulary
 
 HEAD = "import icontract\nfrom dataclasses import dataclass, field\nfrom typing import NamedTuple\n"

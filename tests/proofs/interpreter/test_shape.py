@@ -4,10 +4,10 @@ from dataclasses import dataclass
 
 import pytest
 
-from hammer2_proofs.engines.interpreter.circuit import either, scope, solve
-from hammer2_proofs.engines.interpreter.shape import misfits
-from hammer2_proofs.engines.interpreter.unknowns import Unknowns
-from hammer2_proofs.engines.interpreter.values import Bytes, adopted
+from hammer2_proofs.interpreter.circuit import either, scope, solve
+from hammer2_proofs.interpreter.shape import misfits
+from hammer2_proofs.interpreter.unknowns import Unknowns
+from hammer2_proofs.interpreter.values import Bytes, adopted
 
 
 @dataclass(eq=False)

@@ -6,10 +6,10 @@ from functools import partial
 
 import z3
 
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.source import load
-from hammer2_proofs.engines.smt.values import Bits, Members, Optional, Undefined, concrete, disjunction, equal
-from tests.proofs.engines.smt.programs import PRELUDE
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.source import load
+from hammer2_proofs.smt.values import Bits, Members, Optional, Undefined, concrete, disjunction, equal
+from tests.proofs.smt.programs import PRELUDE
 
 ARGUMENTS = {
     "n": z3.Int("n"),

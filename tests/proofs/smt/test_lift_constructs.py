@@ -14,8 +14,8 @@ from typing import NamedTuple
 import pytest
 import z3
 
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.values import Bits, Members, Optional, Undefined, Value, concrete
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.values import Bits, Members, Optional, Undefined, Value, concrete
 
 
 class Kind(IntEnum):

@@ -7,9 +7,9 @@ from hypothesis import Phase, given, seed, settings
 from hypothesis import strategies as st
 
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_proofs.engines.smt.source import Refused
-from tests.proofs.engines.smt.differential import compare_with_cpython
-from tests.proofs.engines.smt.programs import Writer
+from hammer2_proofs.smt.source import Refused
+from tests.proofs.smt.differential import compare_with_cpython
+from tests.proofs.smt.programs import Writer
 
 RANDOMS = st.randoms(use_true_random=False)
 
@@ -51,7 +51,7 @@ def test_generated_functions_find_a_dropped_filter():
     def check(rng):
         check_function(Writer(rng, may_leave_dialect=True))
 
-    bug = Edit("hammer2_proofs.engines.smt.expressions:Expressions.sequence", "is_present is not True", "False")
+    bug = Edit("hammer2_proofs.smt.expressions:Expressions.sequence", "is_present is not True", "False")
     with injected(bug), pytest.raises(AssertionError, match="CPython gives"):
         check()
 

@@ -10,10 +10,10 @@ from itertools import count
 import pytest
 import z3
 
-from hammer2_proofs.engines.smt.lift import Lifter, Refused
-from hammer2_proofs.engines.smt.source import load
-from hammer2_proofs.engines.smt.syntax import outside_dialect
-from hammer2_proofs.engines.smt.values import Optional, Value
+from hammer2_proofs.smt.lift import Lifter, Refused
+from hammer2_proofs.smt.source import load
+from hammer2_proofs.smt.syntax import outside_dialect
+from hammer2_proofs.smt.values import Optional, Value
 
 NUMBER = count()
 PRELUDE = """\

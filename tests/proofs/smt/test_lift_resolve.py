@@ -9,12 +9,12 @@ import pytest
 import z3
 
 import hammer2_cluster.original.resolve
-import hammer2_spec.original.decision.resolve
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.values import Bits, Optional, Value, concrete, concrete_truth, disjunction
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome, Slot, validate
-from hammer2_spec.original.semantics import Semantics
+import hammer2_spec.vote.resolve
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.values import Bits, Optional, Value, concrete, concrete_truth, disjunction
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, TID_MAX, PfsType
+from hammer2_spec.vote.configuration import FOREIGN, Configuration, Outcome, Slot, validate
 
 SEED = 20150330
 POINTS = {0: 100, 1: 600, 2: 800, 3: 900, 4: 800, 5: 700, 6: 500, 7: 400, 8: 400}
@@ -100,7 +100,7 @@ def leaves(x: Value) -> list[z3.ExprRef]:
 @pytest.mark.parametrize("n", range(MAXCLUSTER + 1))
 def test_resolve_lifted_decides_as_cpython_does(n: int) -> None:
     arguments, semantics = symbolic(n)
-    decisions = [hammer2_cluster.original.resolve.resolve, hammer2_spec.original.decision.resolve.resolve]
+    decisions = [hammer2_cluster.original.resolve.resolve, hammer2_spec.vote.resolve.resolve]
     lifter = Lifter()
     lifted = [lifter.lift(decide, *arguments, semantics) for decide in decisions]
     undefined = disjunction(*(demanded.when for demanded in lifter.demanded))

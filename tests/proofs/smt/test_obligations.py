@@ -9,7 +9,7 @@ import cvc5
 import pytest
 import z3
 
-from hammer2_proofs.engines.smt.obligations import (
+from hammer2_proofs.smt.obligations import (
     SOLVERS,
     NotReproduced,
     Obligation,
@@ -20,8 +20,8 @@ from hammer2_proofs.engines.smt.obligations import (
     discharge,
     script,
 )
-from hammer2_proofs.engines.smt.regressions import witness
-from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, negation
+from hammer2_proofs.smt.regressions import witness
+from hammer2_proofs.smt.values import Bits, Optional, Truth, negation
 
 X, Y = z3.Ints("x y")
 P = z3.Bool("p")

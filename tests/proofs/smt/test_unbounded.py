@@ -1,6 +1,6 @@
 """Refusals of the unbounded lifter, and the check of the stratified fragment.
 
-tests/proofs/replication/survival compares values.
+tests/reference/proofs/replication/survival compares values.
 """
 
 from collections.abc import Mapping
@@ -8,13 +8,13 @@ from collections.abc import Mapping
 import pytest
 import z3
 
-from hammer2_proofs.engines.smt.fragment import Finite, outside_fragment
-from hammer2_proofs.engines.smt.obligations import find_model
-from hammer2_proofs.engines.smt.source import Refused, load
-from hammer2_proofs.engines.smt.unbounded import Domain, Subset, Table, UnboundedLifter
-from hammer2_proofs.engines.smt.values import Optional
+from hammer2_models.replication.survival import Tid
 from hammer2_proofs.replication.survival import logic
-from hammer2_spec.replication.survival import Tid
+from hammer2_proofs.smt.fragment import Finite, outside_fragment
+from hammer2_proofs.smt.obligations import find_model
+from hammer2_proofs.smt.source import Refused, load
+from hammer2_proofs.smt.unbounded import Domain, Subset, Table, UnboundedLifter
+from hammer2_proofs.smt.values import Optional
 
 NODE, TID = Domain("Node"), Domain("Stamp", 0)
 STAMP = z3.Function("stamp", NODE.sort, TID.sort)
@@ -73,7 +73,7 @@ def test_none_is_in_no_set_and_is_no_index():
 
 
 def function_of(body):
-    text = f"from hammer2_spec.transition_system import replaced\ndef f(given, other):\n    {body}\n"
+    text = f"from hammer2_models.transition_system import replaced\ndef f(given, other):\n    {body}\n"
     return load(text, f"<{body}>")["f"]
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hammer2_cluster.core.program import pasted, program, python
+from hammer2_proofs.support.command_lines import pasted, program, python
 from tests.support.paths import TESTS
 
 INSTALLED = Path(sys.executable).with_name("hammer2-cluster")

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 
 FORKING = """
 import os, threading
-from hammer2_proofs.support.pieces import results_of
+from hammer2_proofs.common.pieces import results_of
 
 os.register_at_fork(before=lambda: print(threading.active_count(), flush=True))
 list(results_of(abs, range(3)))

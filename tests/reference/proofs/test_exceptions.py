@@ -4,15 +4,15 @@ from dataclasses import replace
 
 import pytest
 
+from hammer2_models.replication import recovery_model
+from hammer2_models.upstream.vote.check import count
+from hammer2_models.upstream.vote.repairs import REPAIRED
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_proofs.engines.smt.obligations import Obligation, Status, discharge
 from hammer2_proofs.replication.protocol.induction import SETUP, Induction
 from hammer2_proofs.replication.survival import choice
+from hammer2_proofs.smt.obligations import Obligation, Status, discharge
 from hammer2_proofs.upstream.vote import obligations as vote
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES
-from hammer2_spec.replication import recovery_model
-from hammer2_spec.upstream.vote.check import count
-from hammer2_spec.upstream.vote.repairs import REPAIRED
 
 
 def statuses(asked):

@@ -11,9 +11,9 @@ from hypothesis.stateful import run_state_machine_as_test
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.testing import DecisionMachine, configurations
 from hammer2_proofs.original.interleavings import InterleavingMachine
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Outcome, Verdict
-from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.semantics import REPAIRED, SEED
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import FOREIGN, Configuration, Outcome, Verdict
 
 FEW = settings(max_examples=60, stateful_step_count=30, deadline=None, database=None)
 QUICKLY = settings(FEW, stateful_step_count=12, phases=[Phase.generate, Phase.shrink])

@@ -30,7 +30,7 @@ from hammer2_cluster.storage.tree.insertion import NO_SPACE, create, rename
 from hammer2_cluster.storage.tree.lookup import lookup, next_entry, stored
 from hammer2_cluster.storage.tree.making import format_volume, open_volume
 from hammer2_cluster.storage.tree.modification import modify, setflush
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, ChainFlag, Delete, Lookup, PfsType, Resolve
 from tests.support.store_kit import content_of, make, memory, mounted, problems, put, read, reopen, tree_of
 

@@ -32,7 +32,7 @@ from hammer2_spec.vocabulary import (
     Modify,
     Resolve,
 )
-from tests.cluster.original.test_chain_layer import NoFaults
+from tests.reference.cluster.original.test_chain_layer import NoFaults
 from tests.support.store_kit import make, memory, problems
 
 pytestmark = pytest.mark.hypothesis

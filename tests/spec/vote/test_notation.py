@@ -5,8 +5,9 @@ from hypothesis import given
 
 from hammer2_oracle.cli.commands.resolve import read_configuration
 from hammer2_oracle.testing import configurations
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
-from hammer2_spec.original.decision.notation import (
+from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Configuration, Slot
+from hammer2_spec.vote.notation import (
     arguments,
     draw,
     format_flags,
@@ -15,7 +16,6 @@ from hammer2_spec.original.decision.notation import (
     parse_slot,
     type_name,
 )
-from hammer2_spec.vocabulary import PfsType
 
 
 @pytest.mark.parametrize(

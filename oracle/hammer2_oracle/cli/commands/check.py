@@ -28,7 +28,7 @@ from hammer2_oracle.terminal.options import (
 )
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, accept_option, accept_words
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec.original.semantics import SEED, Semantics
+from hammer2_spec.semantics import SEED, Semantics
 
 
 def _initial_value(_context: click.Context, _option: click.Parameter, text: str | None) -> int | str | None:

@@ -14,18 +14,18 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from hammer2_cluster.core.program import pasted
+from hammer2_models.transition_system import Model
 from hammer2_oracle.cli.reports import exploration as exploration_report
 from hammer2_oracle.terminal.earlier_outputs import Output, require_replaceable
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.files import require_writable, write_whole
 from hammer2_oracle.terminal.options import complain, json_option
 from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
-from hammer2_proofs.support.dask_cluster import DaskCluster, WorkerLost, connected
+from hammer2_proofs.common.dask_cluster import DaskCluster, WorkerLost, connected
+from hammer2_proofs.support.command_lines import pasted
 from hammer2_proofs.support.options import scheduler_option, worker_count
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec.transition_system import Model
 
 if TYPE_CHECKING:
     from hammer2_proofs.engines.explorer.progress import Stuck
@@ -204,7 +204,7 @@ def _progress(found: "Found", *, asked: bool) -> "tuple[list[Stuck], str]":
 
 def _progress_can_be_checked(model: Model[Any, Any]) -> None:
     """Raise ValueError if a liveness check would be meaningless for this model."""
-    from hammer2_spec.replication.protocol.state import UNLIMITED
+    from hammer2_models.replication.protocol.state import UNLIMITED
 
     if model.goal is None:
         raise ValueError(f"{model.name} has no goal to make progress to")

@@ -19,8 +19,8 @@ from hammer2_oracle.terminal.files import require_writable
 from hammer2_oracle.terminal.options import FiniteRange, given_options, json_option
 from hammer2_oracle.terminal.restrictions import Gap, accept_option
 from hammer2_oracle.terminal.words import escaped
+from hammer2_proofs.common.dask_cluster import connected
 from hammer2_proofs.support import paths
-from hammer2_proofs.support.dask_cluster import connected
 from hammer2_proofs.support.options import scheduler_option, seed_option, usable_cores
 from hammer2_proofs.support.status import ExitStatus
 

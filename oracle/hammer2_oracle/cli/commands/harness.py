@@ -7,8 +7,8 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.core.program import pasted, python
 from hammer2_oracle.terminal.words import escaped
+from hammer2_proofs.support.command_lines import pasted, python
 from hammer2_proofs.support.paths import EXAMPLES, PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
 

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from hammer2_cluster.core.program import pasted
 from hammer2_oracle.terminal.ending import Ending
 from hammer2_oracle.terminal.options import complain, json_option
 from hammer2_oracle.terminal.restrictions import (
@@ -27,7 +26,8 @@ from hammer2_oracle.terminal.restrictions import (
     unless_accepted,
 )
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_proofs.support.garbage import rare_garbage_collection
+from hammer2_proofs.common.garbage import rare_garbage_collection
+from hammer2_proofs.support.command_lines import pasted
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 

@@ -8,8 +8,8 @@ from typing import Any
 import click
 
 from hammer2_oracle.terminal.words import escaped
+from hammer2_proofs.common.pieces import NotPassed, results_of
 from hammer2_proofs.support.options import seed_option
-from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 
 
@@ -42,7 +42,7 @@ def test(**options: Any) -> ExitStatus:  # noqa: ANN401 - the fields of a Reques
     tree of directories and on real disks. It stops at the first failure. It imports and runs the folder's modules, so
     give it only code that you trust.
     """
-    from hammer2_proofs.plain.testing import (
+    from hammer2_proofs.folders.testing import (
         NEEDS_THE_FULL_INSTALL,
         WITH_A_SEED,
         WITH_CALLERS,

@@ -12,15 +12,16 @@ from typing import Any
 
 import click
 
-from hammer2_cluster.core.program import pasted, quoted
 from hammer2_cluster.decisions import SEED_DECISION, Decision, Vote
 from hammer2_oracle.records.check import Repairs, Row, Tally
 from hammer2_oracle.terminal.options import complain, given_options, listed_repairs, reproduce
 from hammer2_oracle.terminal.restrictions import restrictions_json, show_restrictions
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.words import counted, listed
+from hammer2_oracle.terminal.words import listed
+from hammer2_proofs.support.command_lines import pasted, quoted
 from hammer2_proofs.support.status import ExitStatus, worst
-from hammer2_spec.original.semantics import Semantics
+from hammer2_proofs.support.words import counted
+from hammer2_spec.semantics import Semantics
 
 
 def report(

@@ -12,6 +12,8 @@ from typing import Final, NamedTuple
 
 import click
 
+from hammer2_models.upstream.vote.findings import findings_of
+from hammer2_models.upstream.vote.repairs import parse
 from hammer2_oracle.cli.reports import known_defects
 from hammer2_oracle.cli.reports.conform import Outputs, deliver
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS
@@ -33,8 +35,6 @@ from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus, worst
 from hammer2_proofs.upstream.vote.evaluation import Case
-from hammer2_spec.upstream.vote.findings import findings_of
-from hammer2_spec.upstream.vote.repairs import parse
 
 CASES_PER_EXAMPLE: Final = {"check": 50, "collect": 5}
 

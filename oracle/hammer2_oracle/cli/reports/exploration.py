@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from hammer2_models.transition_system import Model, name_in_words
 from hammer2_oracle.terminal.restrictions import Restriction
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.transition_system import Model, name_in_words
+from hammer2_proofs.support.words import counted
 
 if TYPE_CHECKING:
     from rich.console import Console

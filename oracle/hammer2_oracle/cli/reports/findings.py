@@ -13,13 +13,13 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.core.program import pasted
 from hammer2_cluster.decisions import Decision, Vote
 from hammer2_oracle.findings import advice, rendering
 from hammer2_oracle.findings.catalogue import KINDS, by_subject, entries, ranges_of
 from hammer2_oracle.findings.entry import LEVELS, Entry, Kind
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.screen import Screen
+from hammer2_proofs.support.command_lines import pasted
 from hammer2_proofs.support.status import ExitStatus
 
 LEGEND: Final = (

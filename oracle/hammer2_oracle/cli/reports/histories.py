@@ -13,7 +13,6 @@ from pathlib import Path
 
 import click
 
-from hammer2_cluster.core.program import quoted
 from hammer2_cluster.decisions import Decision
 from hammer2_oracle.cli.reports.check import command_line, show, summary
 from hammer2_oracle.history import History, Verdict, check_history, read_history, scope
@@ -29,9 +28,10 @@ from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.options import complain
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, show_restrictions, unless_accepted
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.support.command_lines import quoted
 from hammer2_proofs.support.status import ExitStatus, worst
-from hammer2_spec.original.semantics import Semantics
+from hammer2_proofs.support.words import counted
+from hammer2_spec.semantics import Semantics
 
 
 @dataclass

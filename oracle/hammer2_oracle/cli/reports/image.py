@@ -13,7 +13,8 @@ from hammer2_oracle.image import Comparison, Damage, Difference, Entry, Finding,
 from hammer2_oracle.image.comparison import KINDS
 from hammer2_oracle.image.layout import ZONE_BYTES
 from hammer2_oracle.image.partitions import WHOLE
-from hammer2_oracle.terminal.words import counted, listed
+from hammer2_oracle.terminal.words import listed
+from hammer2_proofs.support.words import counted
 
 Json = dict[str, Any]
 SUBTYPES: Final = {1: " snapshot", 2: " automatic snapshot"}

@@ -3,12 +3,12 @@
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
+from hammer2_models.upstream.sync import findings as of_sync
+from hammer2_models.upstream.sync.repairs import Repairs as SyncRepairs
+from hammer2_models.upstream.vote import findings as of_vote
+from hammer2_models.upstream.vote.calls import Call
 from hammer2_oracle.terminal.options import Repairs
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
-from hammer2_spec.upstream.sync import findings as of_sync
-from hammer2_spec.upstream.sync.repairs import Repairs as SyncRepairs
-from hammer2_spec.upstream.vote import findings as of_vote
-from hammer2_spec.upstream.vote.calls import Call
 
 OF_ONE_NODE: Final = frozenset(
     number

@@ -11,20 +11,20 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.terminal.restrictions import Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.engines.smt.obligations import Status
-from hammer2_proofs.plain.confirming import BEYOND_THE_THEOREM, MASTERS, OTHER_MODULES, gaps, summary
-from hammer2_proofs.plain.copies import how_to_run_on
-from hammer2_proofs.plain.goal import Answer, Kind
-from hammer2_proofs.plain.reach import Reach, Standing
-from hammer2_proofs.plain.run import FEW_NODES, FEW_SLOTS, KEYS, QUERY_SECONDS, Proof, cases_for
-from hammer2_proofs.plain.votes.arguments import ANCESTORS
+from hammer2_proofs.confirming import BEYOND_THE_THEOREM, MASTERS, OTHER_MODULES, gaps, summary
+from hammer2_proofs.folders.proof import FEW_NODES, FEW_SLOTS, KEYS, QUERY_SECONDS, Proof, cases_for
+from hammer2_proofs.port.copies import how_to_run_on
+from hammer2_proofs.port.goal import Answer, Kind
+from hammer2_proofs.port.reach import Reach, Standing
+from hammer2_proofs.smt.obligations import Status
+from hammer2_proofs.support.command_lines import from_here, pasted
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec.original.semantics import REPAIRED, listed
+from hammer2_proofs.support.words import counted
+from hammer2_proofs.votes.arguments import ANCESTORS
+from hammer2_spec.semantics import REPAIRED, listed
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 WIDTH: Final = 100

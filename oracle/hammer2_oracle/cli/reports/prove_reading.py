@@ -4,10 +4,10 @@ import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.c_prover.calling import Function
 from hammer2_proofs.c_prover.prelude import DEBUG, DEBUG_PANIC_BIT
 from hammer2_proofs.c_prover.preprocessing import describe_target
+from hammer2_proofs.support.words import counted
 
 WIDTH: Final = 116
 ITEMS_SHOWN: Final = 8

@@ -8,18 +8,18 @@ import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
+from hammer2_models.replication.protocol.inductive import CONSEQUENCES
+from hammer2_models.transition_system import name_in_words
+from hammer2_models.votes import properties as of_operations
 from hammer2_oracle.terminal.words import listed
 from hammer2_proofs.original.votes import lemmas
 from hammer2_proofs.original.votes.obligations import ONLY_TESTED
 from hammer2_proofs.replication.protocol import induction as protocol
 from hammer2_proofs.upstream.vote import evaluation
 from hammer2_proofs.upstream.vote.obligations import COUNTING, NEVER_RAISES
-from hammer2_spec.original.decision import master_count
-from hammer2_spec.original.decision.properties import PROPERTIES, hypothesis_of, sentence_of
-from hammer2_spec.original.votes import properties as of_operations
-from hammer2_spec.replication.protocol.inductive import CONSEQUENCES
-from hammer2_spec.transition_system import name_in_words
 from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote import master_count
+from hammer2_spec.vote.properties import PROPERTIES, hypothesis_of, sentence_of
 
 
 class Family(NamedTuple):

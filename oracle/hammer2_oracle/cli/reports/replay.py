@@ -15,7 +15,6 @@ from typing import Final
 import click
 import msgspec
 
-from hammer2_cluster.core.program import NAME, from_here, pasted, quoted
 from hammer2_oracle.conform.cluster import saved_history
 from hammer2_oracle.conform.cluster.scenarios import ScenarioJudgement
 from hammer2_oracle.conform.operation.checker import OperationJudgement
@@ -37,10 +36,12 @@ from hammer2_oracle.terminal.restrictions import (
     unless_accepted,
 )
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.words import counted, escaped
+from hammer2_oracle.terminal.words import escaped
 from hammer2_oracle.vote.records import output_of
+from hammer2_proofs.support.command_lines import NAME, from_here, pasted, quoted
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus, worst
+from hammer2_proofs.support.words import counted
 
 _SHOWN_CHARACTERS: Final = 200
 

@@ -24,11 +24,11 @@ from hammer2_oracle.decision.explanation import (
 )
 from hammer2_oracle.terminal.screen import Screen
 from hammer2_oracle.terminal.spelling import spelled
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
-from hammer2_spec.original.decision.notation import draw, format_flags, format_focus
-from hammer2_spec.original.findings import FINDINGS, Finding
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS, SEED, Semantics, describe, listed
+from hammer2_spec.findings import FINDINGS, Finding
+from hammer2_spec.semantics import RESOLVE_REPAIRS, SEED, Semantics, describe, listed
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK
+from hammer2_spec.vote.configuration import FOREIGN, Configuration
+from hammer2_spec.vote.notation import draw, format_flags, format_focus
 
 
 def report(configuration: Configuration, decision: Decision, semantics: Semantics, as_json: bool) -> None:

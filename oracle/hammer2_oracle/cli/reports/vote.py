@@ -11,16 +11,16 @@ from typing import Any
 import click
 
 from hammer2_cluster.decisions import Vote
+from hammer2_models.upstream.vote.repairs import Repairs, listed
 from hammer2_oracle.terminal.options import reproduce
 from hammer2_oracle.terminal.restrictions import ONLY_THE_REFERENCE, Restriction, restrictions_json
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.explanation import case_as_json, command_line, explain
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, Case
 from hammer2_proofs.upstream.vote.exploration import BOUNDS, explore
-from hammer2_spec.original.decision.properties import sentence_of
-from hammer2_spec.upstream.vote.repairs import Repairs, listed
+from hammer2_spec.vote.properties import sentence_of
 
 
 def _print(lines: Iterable[str], summary: dict[str, Any], as_json: bool) -> None:

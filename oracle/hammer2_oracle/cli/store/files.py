@@ -22,8 +22,8 @@ from hammer2_cluster.store.api.soft import SoftMember
 from hammer2_oracle.cli.store.directory import byte_progress, complete, name_in_json, name_of
 from hammer2_oracle.terminal.files import sync_output
 from hammer2_oracle.terminal.options import complain
-from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 
 REWRITE: Final = (
     "get any file that you still need from the masters, and write the lost files again with 'store put --soft'; "

@@ -26,8 +26,8 @@ from hammer2_cluster.store.api.opening import inspected
 from hammer2_cluster.store.api.storage import notes
 from hammer2_oracle.cli.store.directory import Counter, byte_progress, media_in, name_in_json
 from hammer2_oracle.terminal.screen import Screen
-from hammer2_oracle.terminal.words import counted
-from hammer2_spec.original.semantics import Semantics
+from hammer2_proofs.support.words import counted
+from hammer2_spec.semantics import Semantics
 
 UNREADABLE_KINDS: Final = {Kind.UNREADABLE, Kind.CHECK, Kind.BAD_TABLE}
 

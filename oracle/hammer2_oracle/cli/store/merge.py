@@ -9,7 +9,7 @@ from hammer2_oracle.cli.store.directory import cluster_in, media_in, within_time
 from hammer2_oracle.cli.store.log import told_conflicts
 from hammer2_oracle.terminal.options import complain
 from hammer2_proofs.support.progress import progress_display
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 
 
 def merge_members(directory: Path, semantics: Semantics, node: int | None) -> bool:

@@ -20,7 +20,7 @@ from hammer2_oracle.conform.judging import GOOD
 from hammer2_oracle.conform.port.messages import Crash, Get, Partition, Pause, Put
 from hammer2_oracle.history.report import Report as HistoryReport
 from hammer2_oracle.terminal.restrictions import Gap
-from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.support.words import counted
 
 PASSED, FAILED, UNDECIDED = "passed", "failed", "undecided"
 STEPS = (

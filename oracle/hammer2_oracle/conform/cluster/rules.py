@@ -7,8 +7,8 @@ that a report cites for a violation; ``scenario_checker`` does the checking.
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-from hammer2_spec.original.claims import CLAIMS
-from hammer2_spec.replication.protocol import invariants
+from hammer2_models.replication.protocol import invariants
+from hammer2_spec.claims import CLAIMS
 
 
 class Rule(NamedTuple):

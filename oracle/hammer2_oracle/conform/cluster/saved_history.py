@@ -14,12 +14,12 @@ from typing import Final, NamedTuple
 import msgspec
 
 from hammer2_cluster.core.nesting import shallow
-from hammer2_cluster.core.program import from_here, pasted
 from hammer2_oracle.history import History
 from hammer2_oracle.history.reading import is_history
 from hammer2_oracle.records.reading import DOCUMENT_LIMIT, Lines, read_exactly
 from hammer2_oracle.terminal.earlier_outputs import Output, require_replaceable
 from hammer2_oracle.terminal.files import files_below, write_whole
+from hammer2_proofs.support.command_lines import from_here, pasted
 
 HISTORY_FILE: Final = "history.jsonl"
 RERUN_SUFFIX: Final = ".rerun.json"

@@ -29,8 +29,8 @@ from hammer2_oracle.conform.port.messages import (
     Step,
     StepResult,
 )
-from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.shrinking import shrink
+from hammer2_proofs.support.words import counted
 
 type Reply = StepResult | Skipped | Failed | ProtocolError
 RETRY_SECONDS: Final = 0.002

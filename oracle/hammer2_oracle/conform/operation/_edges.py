@@ -16,7 +16,7 @@ from hammer2_oracle.conform.operation.calls import Arguments
 from hammer2_oracle.conform.operation.generation import Setting
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, PfsType
 
 DIRECTORIES: Final = (

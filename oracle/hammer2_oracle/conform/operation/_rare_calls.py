@@ -5,7 +5,7 @@ from hammer2_cluster.original.objects import Cluster
 from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, DeadEnd, needed
 from hammer2_oracle.conform.operation.calls import CALLS, Arguments
 from hammer2_oracle.conform.operation.worlds import NO_FAULTS, Faults
-from hammer2_spec.original.cluster_rules import chains_of
+from hammer2_spec.cluster_rules import chains_of
 from hammer2_spec.vocabulary import (
     CHAIN_DAMAGED,
     INODE_BYTES,

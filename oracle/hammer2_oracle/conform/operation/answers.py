@@ -13,7 +13,7 @@ from hammer2_oracle.conform.port.messages import OperationQuestion
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.picture import draw, draw_chain, draw_with_ancestors, flag_names, name_of
 from hammer2_oracle.operations.recorded import RecordedWorld
-from hammer2_spec.original.breach import flags_text
+from hammer2_spec.breach import flags_text
 from hammer2_spec.vocabulary import ChainFlag, Error, InodeFlag
 
 

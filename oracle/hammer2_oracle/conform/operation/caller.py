@@ -24,7 +24,7 @@ from hammer2_proofs.original.operations.answers import faults_among
 from hammer2_proofs.original.operations.chain_model import Misuse, Model
 from hammer2_proofs.original.operations.judge import parameters
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import Semantics, repairs_directories
+from hammer2_spec.semantics import Semantics, repairs_directories
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, TID_MAX, BrefType, ClusterFlag, Lookup, Modify, Resolve
 
 Operation = Callable[..., Any]

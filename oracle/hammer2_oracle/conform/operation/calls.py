@@ -10,7 +10,7 @@ from hammer2_cluster.original.objects import Cluster, Inode
 from hammer2_cluster.original.snapshot import snapshot
 from hammer2_oracle.conform.operation.caller import FREE_KEYS, Caller, DeadEnd, Operation, needed
 from hammer2_oracle.conform.operation.worlds import DATA_BYTES, INITIAL_FLAGS, NO_FAULTS
-from hammer2_spec.original.cluster_rules import chains_of
+from hammer2_spec.cluster_rules import chains_of
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, ClusterFlag, Delete, Insert, Lookup, Modify, OpFlag, Resolve
 
 Arguments = tuple[object, ...]

@@ -42,7 +42,7 @@ from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.picture import flag_names
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.terminal.restrictions import Gap
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 
 type OperationReply = Done | Skipped | Failed | ProtocolError | Diverged
 

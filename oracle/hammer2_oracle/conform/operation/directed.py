@@ -35,7 +35,7 @@ from hammer2_oracle.conform.operation.generation import (
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import BrefType
 
 CHOSEN: Final = Path(__file__).with_suffix(".toml")

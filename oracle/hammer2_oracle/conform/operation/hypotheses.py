@@ -23,7 +23,7 @@ from hammer2_oracle.conform.port.messages import ASKED, AskedCall, Done, GivenWo
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged, Recorded, RecordedWorld
 from hammer2_oracle.operations.replay import Replay
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 
 SWITCHES: Final = frozenset(Semantics._fields)
 UNDEFINED: Final = 0.9999

@@ -34,9 +34,9 @@ from hammer2_oracle.conform.resolve import campaigns
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import STORED, decode
 from hammer2_oracle.operations.recorded import Diverged
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
-from hammer2_spec.original.semantics import BASES, REPAIRED, SEED, Semantics, repairs_of
+from hammer2_spec.semantics import BASES, REPAIRED, SEED, Semantics, repairs_of
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, ClusterFlag, Resolve
+from hammer2_spec.vote.configuration import FOREIGN, Configuration
 
 PROGRAMS: Final = 400
 """The number of fault-free runs to search for operations that the repairs change."""

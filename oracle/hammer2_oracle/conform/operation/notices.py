@@ -32,7 +32,7 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import Diverged, RecordedWorld, blockref_record, number, pack
 from hammer2_oracle.operations.replay import Replay
 from hammer2_oracle.terminal.restrictions import Gap
-from hammer2_spec.original.semantics import Semantics, keeps_one_file
+from hammer2_spec.semantics import Semantics, keeps_one_file
 from hammer2_spec.vocabulary import INODE_BYTES, OFF_MASK_RADIX, Error
 
 RETURNS_AN_ERROR: Final = {

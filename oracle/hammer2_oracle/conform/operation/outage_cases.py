@@ -24,7 +24,7 @@ from hammer2_oracle.conform.operation.outages import Outage, Write
 from hammer2_oracle.conform.operation.worlds import Faults
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import Semantics, keeps_one_file
+from hammer2_spec.semantics import Semantics, keeps_one_file
 from hammer2_spec.vocabulary import PfsType
 
 WRITES: Final[dict[str, tuple[Write, ...]]] = {

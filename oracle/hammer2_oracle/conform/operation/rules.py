@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from hammer2_spec.original.claims import CLAIMS
+from hammer2_spec.claims import CLAIMS
 
 PLACES: Final = {
     "drop": (291, 319),

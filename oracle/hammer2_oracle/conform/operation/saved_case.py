@@ -19,7 +19,7 @@ from hammer2_oracle.conform.operation.hypotheses import predicted_reply
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.recorded import Diverged
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 MAX_OBJECTS: Final = 4096

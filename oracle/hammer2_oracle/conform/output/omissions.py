@@ -9,7 +9,7 @@ from typing import Final
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
-from hammer2_spec.original.semantics import Semantics, keeps_one_file
+from hammer2_spec.semantics import Semantics, keeps_one_file
 
 LOSSES: Final = {
     "replaced_focus": "a file that exists can be reported as absent",

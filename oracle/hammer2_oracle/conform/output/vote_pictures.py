@@ -6,14 +6,14 @@ the port's answers. The ``profile`` says which answers are right for this kind o
 
 from pathlib import Path
 
+from hammer2_models.upstream.vote.calls import Call, Run
+from hammer2_models.upstream.vote.notation import code_name, format_slot, format_slot_flags
 from hammer2_oracle.conform.output.divergence import VoteDivergence, replay_command
 from hammer2_oracle.conform.output.pictures import Picture, Step, Value
 from hammer2_oracle.vote.explanation import command_line, quorum_in_words, shown, statement
 from hammer2_oracle.vote.timeline import timeline
 from hammer2_proofs.upstream.vote.evaluation import Answers, decision_of
-from hammer2_spec.original.decision.notation import type_name
-from hammer2_spec.upstream.vote.calls import Call, Run
-from hammer2_spec.upstream.vote.notation import code_name, format_slot, format_slot_flags
+from hammer2_spec.vote.notation import type_name
 
 
 def picture(divergence: VoteDivergence, path: str) -> Picture:

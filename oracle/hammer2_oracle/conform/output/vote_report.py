@@ -12,6 +12,8 @@ from typing import Any
 
 import msgspec
 
+from hammer2_models.upstream.vote.findings import findings_of
+from hammer2_models.upstream.vote.repairs import describe, listed
 from hammer2_oracle.conform.judging import AS_UPSTREAM, HOLDS, ONLY_HERE, VERDICTS
 from hammer2_oracle.conform.output.divergence import VoteDivergence, replay_command
 from hammer2_oracle.conform.output.results import Part, Results, Row, Verdict, comparison
@@ -19,12 +21,10 @@ from hammer2_oracle.conform.port.examination import Examination, GivenUp
 from hammer2_oracle.conform.port.messages import Introduction
 from hammer2_oracle.conform.vote.checker import Counterexample, NoAnswer, Port, VoteReport
 from hammer2_oracle.terminal.restrictions import Restriction
-from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import references
 from hammer2_oracle.vote.records import input_of, output_of
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec.upstream.vote.findings import findings_of
-from hammer2_spec.upstream.vote.repairs import describe, listed
+from hammer2_proofs.support.words import counted
 
 
 def results(

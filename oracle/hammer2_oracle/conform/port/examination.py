@@ -48,10 +48,10 @@ from hammer2_oracle.conform.port.messages import (
 )
 from hammer2_oracle.operations.recorded import Diverged
 from hammer2_oracle.records.reading import key_twice
-from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote.records import answers_of, input_of
+from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote.evaluation import Answers, Case, decision_of
-from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.vote.configuration import Configuration
 
 BATCH: Final = 256
 """Test cases in one request."""

@@ -24,8 +24,8 @@ from hammer2_oracle.decision.record import (
 )
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.vote.records import CheckInput, CheckOutput, CollectInput, CollectReply
-from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Slot, Verdict
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
+from hammer2_spec.vote.configuration import ABSENT, Configuration, Slot, Verdict
 
 PROTOCOL: Final = 1
 """The protocol version. Any other is rejected in the handshake."""

@@ -10,7 +10,7 @@ from hammer2_oracle.conform.recovery.conversations import Abandoned
 from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.conform.recovery.judgement import RecoveryJudgement, judge_sequence
 from hammer2_oracle.conform.recovery.stand_ins import ON_ONE_FILE, OPERATIONS, standing_in
-from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.common.garbage import rare_garbage_collection
 from hammer2_proofs.plain.sequences.checks import (
     DEEP_DIRECTORY_SCOPES,
     DEEP_SCOPES,
@@ -26,8 +26,8 @@ from hammer2_proofs.plain.sequences.checks import (
 from hammer2_proofs.plain.sequences.machine import FileMachine, PlainMachine
 from hammer2_proofs.plain.sequences.program import Broken
 from hammer2_proofs.plain.sequences.search import Bound
-from hammer2_proofs.support.garbage import rare_garbage_collection
-from hammer2_spec.original.semantics import REPAIRED, Semantics, keeps_one_file
+from hammer2_proofs.support.words import counted
+from hammer2_spec.semantics import REPAIRED, Semantics, keeps_one_file
 
 OF_TWO_GROUPS: Final = ((Scope(("SM", "sm")), Groups.BOTH), (Scope(("SM",)), Groups.SOFT_SLAVES))
 IN_DIRECTORIES: Final = ("lookup", "next", "parent", "create", "rename", "delete", "move")

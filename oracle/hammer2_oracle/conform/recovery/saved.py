@@ -7,10 +7,10 @@ from msgspec import Meta
 from hammer2_oracle.conform.port.messages import Message, Node
 from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.operations.record import U64
-from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.mistakes import FORMS
 from hammer2_proofs.plain.sequences.program import Program, Step
+from hammer2_proofs.support.words import counted
+from hammer2_proofs.theorem.faults import Fault
 
 STEPS: Final = [name for name in FORMS if name not in ("store", "read_roots")]
 """The two others are parts of heal, which a port need not have."""

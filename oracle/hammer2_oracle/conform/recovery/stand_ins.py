@@ -17,10 +17,10 @@ from hammer2_oracle.conform.recovery.groups import Groups, ShownPfs
 from hammer2_oracle.conform.recovery.world import World
 from hammer2_plain import ascent, failures, healing, locking, lookups, topology, writes
 from hammer2_plain.structures import EPOCH, Pfs
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.nodes import Nodes
 from hammer2_proofs.plain.sequences.program import PlannedNodes, Run
-from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.nodes import Nodes
+from hammer2_proofs.theorem.theorem import Client
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 MODULES: Final = (locking, lookups, ascent, writes, topology, failures, healing)

@@ -16,8 +16,8 @@ from hammer2_oracle.conform.recovery.groups import Groups
 from hammer2_oracle.conform.recovery.stand_ins import replacing
 from hammer2_plain import failures, healing, topology, writes
 from hammer2_plain.structures import ERROR_WRITES_LOST, Item, Pfs
-from hammer2_proofs.plain.sequences.faults import Fault
 from hammer2_proofs.plain.sequences.program import Program, Run, Step, drawn, tid_text
+from hammer2_proofs.theorem.faults import Fault
 from hammer2_spec.vocabulary import BrefType, PfsType
 
 MAX_EVENTS: Final = 100

@@ -14,7 +14,7 @@ from hammer2_oracle.conform.recovery.conversations import require
 from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.recorded import pack, unpack
 from hammer2_plain.structures import Blockref, Chain, Cluster, Item
-from hammer2_proofs.plain.sequences.nodes import Nodes
+from hammer2_proofs.theorem.nodes import Nodes
 from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, KEY_MAX, MAXCLUSTER, ClusterFlag, Error, Lookup
 
 WITHOUT_EFFECT: Final = ("chain_setflush", "kprintf", "tsleep", "adjreadcounter")

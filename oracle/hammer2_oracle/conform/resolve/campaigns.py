@@ -11,8 +11,8 @@ from typing import Final
 
 from hammer2_oracle.conform.judging import size
 from hammer2_proofs.original.decision import stored_matrix
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, NMASTERS_MAX, ClusterFlag, PfsType
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Configuration, Slot
 
 MEMBERS: Final = (
     ABSENT,

@@ -23,12 +23,12 @@ from hammer2_oracle.conform.port.examination import BATCH, Examination, GivenUp,
 from hammer2_oracle.conform.port.messages import Answer
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.decision.rules import SINGLE_CALL_PROPERTIES, member_or_foreign, violation_in_words
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Verdict
-from hammer2_spec.original.decision.master_count import with_raised_count
-from hammer2_spec.original.decision.notation import draw, format_flags
-from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, PairProperty
-from hammer2_spec.original.semantics import SEED, Semantics
+from hammer2_spec.semantics import SEED, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, TID_MAX, PfsType
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Configuration, Outcome, Verdict
+from hammer2_spec.vote.master_count import with_raised_count
+from hammer2_spec.vote.notation import draw, format_flags
+from hammer2_spec.vote.properties import PROPERTIES, AnyProperty, PairProperty
 
 PAIR_PROPERTIES: Final = [prop for prop in PROPERTIES if isinstance(prop, PairProperty)]
 

@@ -17,8 +17,8 @@ from hammer2_oracle.conform.searching import Notes, smallest_bad
 from hammer2_oracle.decision.record import focus_read
 from hammer2_oracle.decision.rules import member_or_foreign
 from hammer2_oracle.testing import configurations
-from hammer2_spec.original.decision.configuration import Configuration, Outcome
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.configuration import Configuration, Outcome
 
 LIFE: Final = 24
 """The maximum number of calls in a sequence."""

@@ -11,9 +11,9 @@ from itertools import islice
 from hammer2_oracle.conform.judging import Criterion, Judgement, asserts, by_comparison, is_real, size
 from hammer2_oracle.conform.port.examination import BATCH, Examination
 from hammer2_proofs.support.shrinking import shrink
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Slot
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Configuration, Slot
 
 
 def smallest(

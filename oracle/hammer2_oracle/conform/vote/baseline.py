@@ -15,10 +15,10 @@ from hammer2_oracle.conform.judging import HOLDS, ONLY_HERE, VERDICTS
 from hammer2_oracle.records.reading import Lines, key_twice
 from hammer2_oracle.terminal.files import write_whole
 from hammer2_oracle.terminal.restrictions import Gap, Restriction, unless_accepted
-from hammer2_oracle.terminal.words import counted
 from hammer2_oracle.vote import references
+from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES
-from hammer2_spec.original.decision import properties
+from hammer2_spec.vote import properties
 
 OF_RESOLVE = [prop.name for prop in properties.PROPERTIES]
 NAMES = [*PROPERTIES["check"], *PROPERTIES["collect"], *references.PROPERTIES, *OF_RESOLVE]

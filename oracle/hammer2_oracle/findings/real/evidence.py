@@ -7,10 +7,10 @@ such as "46 of 100".
 
 from typing import Final
 
+from hammer2_models.upstream.sync.repairs import OF_THE_VOTE
 from hammer2_oracle.findings.entry import Evidence
 from hammer2_oracle.findings.real.defects import INDEPENDENT_OF_STAND_INS
 from hammer2_oracle.findings.real.figures import filled
-from hammer2_spec.upstream.sync.repairs import OF_THE_VOTE
 
 # The findings that were reproduced, and need no further remark.
 _PLAIN: Final = ("S01", "S03", "S06", "S08", "S09", "S11", "S18", "Q01", "Q02", "Q03", "Q05")

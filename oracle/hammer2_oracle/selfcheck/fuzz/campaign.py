@@ -38,10 +38,11 @@ from hammer2_oracle.terminal.restrictions import (
     restricted,
     restrictions_json,
 )
-from hammer2_oracle.terminal.words import counted, escaped
-from hammer2_proofs.support.dask_cluster import DaskCluster
+from hammer2_oracle.terminal.words import escaped
+from hammer2_proofs.common.dask_cluster import DaskCluster
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 
 STATUS: Final = {"passed": ExitStatus.AGREE, "failed": ExitStatus.DIFFER}
 _UNDECIDED_REPLAYS: Final = frozenset({CHANGED, UNCONFIRMED, UNFINISHED})

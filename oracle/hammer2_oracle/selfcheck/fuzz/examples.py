@@ -16,8 +16,8 @@ import msgspec
 
 from hammer2_cluster.core.nesting import shallow
 from hammer2_proofs.support.machines import StaleStepError
-from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import Configuration, Slot
 
 PREFIX: Final = "steps1."
 MAX_TOKEN_CHARACTERS: Final = 100_000

@@ -21,7 +21,6 @@ from hypothesis.errors import DidNotReproduce, InvalidArgument, UnsatisfiedAssum
 from hypothesis.reporting import with_reporter
 from hypothesis.stateful import RuleBasedStateMachine, run_state_machine_as_test
 
-from hammer2_cluster.core.program import pasted
 from hammer2_oracle.selfcheck.fuzz import failed_runs, reach
 from hammer2_oracle.selfcheck.fuzz.examples import (
     MAX_TOKEN_CHARACTERS,
@@ -35,8 +34,9 @@ from hammer2_oracle.selfcheck.fuzz.record import CHANGED, FAILS, FIXED, UNCONFIR
 from hammer2_oracle.selfcheck.fuzz.registry import MACHINES, RUNS
 from hammer2_oracle.selfcheck.fuzz.shrinking import shrink_steps
 from hammer2_oracle.terminal.interrupts import Block, insistent_interrupts
-from hammer2_proofs.support.aiming import Aim, Places
-from hammer2_proofs.support.backend import BACKEND
+from hammer2_proofs.common.aiming import Aim, Places
+from hammer2_proofs.common.backend import BACKEND
+from hammer2_proofs.support.command_lines import pasted
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.machines import StaleStepError, own_exception
 

@@ -7,7 +7,7 @@ from hammer2_oracle.selfcheck.fuzz.examples import NoExampleError, Step
 from hammer2_oracle.selfcheck.fuzz.player import Player, not_enabled
 from hammer2_proofs.original.operations.machine import KNOWN_TO_0_12
 from hammer2_proofs.original.operations.programs import WORLDS
-from hammer2_spec.original.semantics import Semantics, parse_stored
+from hammer2_spec.semantics import Semantics, parse_stored
 
 _FAULTS: Final = "faults"
 

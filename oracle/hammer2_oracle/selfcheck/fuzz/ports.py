@@ -22,6 +22,8 @@ from unittest import mock
 
 import click
 
+from hammer2_models.upstream.vote.calls import Call
+from hammer2_models.upstream.vote.repairs import UPSTREAM
 from hammer2_oracle.conform.port.examination import Examination
 from hammer2_oracle.conform.vote.checker import NoAnswer, Port
 from hammer2_oracle.selfcheck.fuzz.port_rewrites import generate
@@ -30,13 +32,11 @@ from hammer2_proofs.c_prover.calling import Function
 from hammer2_proofs.c_prover.claims import Standard
 from hammer2_proofs.c_prover.program import Unsupported
 from hammer2_proofs.c_prover.proof import Proof
-from hammer2_proofs.engines.smt.obligations import Status
+from hammer2_proofs.smt.obligations import Status
 from hammer2_proofs.support.optional import NEEDS_COMPILER, has_compiler
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.upstream.vote.cases import TYPES, cases, random_call
-from hammer2_spec.upstream.vote.calls import Call
-from hammer2_spec.upstream.vote.repairs import UPSTREAM
 
 HARNESSES: Final = Path(__file__).parents[2] / "harnesses"
 RANDOM_CALLS: Final = 400

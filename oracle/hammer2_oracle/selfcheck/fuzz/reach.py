@@ -13,7 +13,7 @@ from types import CodeType
 from typing import Final
 
 from hammer2_oracle.selfcheck.fuzz.registry import SUBJECTS
-from hammer2_proofs.support.aiming import Places, function_of
+from hammer2_proofs.common.aiming import Places, function_of
 
 LARGEST_GAPS: Final = 10
 _MOST_CHARACTERS_OF_NAMES: Final = 100

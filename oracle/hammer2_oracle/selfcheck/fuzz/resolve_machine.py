@@ -6,10 +6,10 @@ from typing import ClassVar
 from hammer2_oracle.conform.resolve.shrinking import smaller
 from hammer2_oracle.testing import DecisionMachine
 from hammer2_proofs.support.machines import Simplifications
-from hammer2_spec.original.decision.configuration import Configuration, Slot, Verdict
-from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
+from hammer2_spec.vote.configuration import Configuration, Slot, Verdict
+from hammer2_spec.vote.resolve import resolve
 
 __all__ = ["Configuration", "PfsType", "ResolveMachine", "Slot"]  # the names in a printed failure
 

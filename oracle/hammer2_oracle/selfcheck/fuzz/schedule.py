@@ -9,7 +9,7 @@ from copy import deepcopy
 from typing import Final, NamedTuple
 
 from hammer2_oracle.selfcheck.fuzz.registry import WEIGHTS
-from hammer2_proofs.support.aiming import Places, merge
+from hammer2_proofs.common.aiming import Places, merge
 
 TURN_SECONDS: Final = 30
 """The usual turn of the machine with the largest share."""

@@ -7,9 +7,9 @@ from typing import Final
 from hammer2_oracle.selfcheck.fuzz.failed_runs import FailedRun
 from hammer2_oracle.selfcheck.fuzz.machines import Turn, failure_of
 from hammer2_oracle.selfcheck.fuzz.record import Campaign
-from hammer2_oracle.terminal.words import counted
-from hammer2_proofs.support.aiming import Places, merge
+from hammer2_proofs.common.aiming import Places, merge
 from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.support.words import counted
 
 
 class Tally:

@@ -16,12 +16,12 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from hammer2_cluster.core.program import NAME
 from hammer2_oracle.selfcheck.verify import evidence
 from hammer2_oracle.selfcheck.verify.queue import JobQueue
 from hammer2_oracle.selfcheck.verify.refutation import first_refutation
 from hammer2_oracle.selfcheck.verify.step import WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import QUALIFIED
+from hammer2_proofs.support.command_lines import NAME
 from hammer2_proofs.support.jobs import QUEUE
 from hammer2_proofs.support.options import CORES
 from hammer2_proofs.support.progress import NO_PROGRESS

@@ -6,7 +6,7 @@ from functools import partial
 
 from hammer2_oracle.selfcheck.verify import process
 from hammer2_oracle.selfcheck.verify.step import Result, Step
-from hammer2_proofs.support.dask_cluster import POLL_SECONDS, DaskCluster, WorkerLost
+from hammer2_proofs.common.dask_cluster import POLL_SECONDS, DaskCluster, WorkerLost
 from hammer2_proofs.support.status import ExitStatus
 
 

@@ -7,12 +7,12 @@ step named here fails if its results differ from that data. A table is left out 
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from hammer2_models.upstream.sync import findings as of_sync
+from hammer2_models.upstream.vote.findings import property_table
 from hammer2_oracle.findings.catalogue import KINDS
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.vote.timeline import Timeline
 from hammer2_proofs.original.decision import stored_matrix
-from hammer2_spec.upstream.sync import findings as of_sync
-from hammer2_spec.upstream.vote.findings import property_table
 
 
 class PropertyRow(NamedTuple):

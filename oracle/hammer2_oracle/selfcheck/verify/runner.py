@@ -20,18 +20,18 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.core.program import NAME
 from hammer2_oracle.selfcheck.verify import evidence, process
 from hammer2_oracle.selfcheck.verify.queue import JobQueue
 from hammer2_oracle.selfcheck.verify.quick_checks import QuickChecks
 from hammer2_oracle.selfcheck.verify.remote import run_on
 from hammer2_oracle.selfcheck.verify.step import NEEDS_CHECKOUT, WORDS, Result, Step
 from hammer2_oracle.terminal.restrictions import Restriction, is_most, restricted
-from hammer2_oracle.terminal.words import counted
+from hammer2_proofs.common.dask_cluster import DaskCluster
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
-from hammer2_proofs.support.dask_cluster import DaskCluster
+from hammer2_proofs.support.command_lines import NAME
 from hammer2_proofs.support.progress import REDRAW_SECONDS, progress_display
 from hammer2_proofs.support.status import ExitStatus, worst
+from hammer2_proofs.support.words import counted
 
 NOT_KEPT: Final = "its pass was not stored, because its inputs were edited or the run was interrupted; run it again"
 

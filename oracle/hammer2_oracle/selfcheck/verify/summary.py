@@ -16,9 +16,9 @@ from hammer2_oracle.selfcheck.verify.results import property_tables
 from hammer2_oracle.selfcheck.verify.runner import Run
 from hammer2_oracle.selfcheck.verify.step import Kind, Result, Subject
 from hammer2_oracle.terminal.restrictions import QUALIFIED, closing_lines
-from hammer2_oracle.terminal.words import counted
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.status import ExitStatus
+from hammer2_proofs.support.words import counted
 
 WIDTH: Final = 100
 NAME_WIDTH: Final = 25

@@ -1,4 +1,4 @@
-"""Sequences of calls by one client: their theorem, and the machine and the search that check it."""
+"""Run the steps of the theorem: as a program, in a state machine, and in searches."""
 
 from hammer2_proofs.plain.sequences.program import Run
 

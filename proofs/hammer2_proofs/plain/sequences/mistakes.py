@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import Final
 
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import DIRECTORIES, EPOCH, KINDS, Place
-from hammer2_proofs.plain.sequences.steps import PARAMETERS
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import DIRECTORIES, EPOCH, KINDS, Place
+from hammer2_proofs.theorem.steps import PARAMETERS
 from hammer2_spec.vocabulary import KEY_MAX, MAXCLUSTER
 
 FORMS: Final[dict[str, list[list[str]]]] = {

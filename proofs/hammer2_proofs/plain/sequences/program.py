@@ -9,17 +9,17 @@ from typing import Any, Final, NamedTuple
 from unittest.mock import patch
 
 from hammer2_plain import vote
-from hammer2_proofs.plain.blame import origin_of, refuse_a_lacking_call
-from hammer2_proofs.plain.sequences import directory
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import EPOCH, JUNK, KINDS, PLACES, ROOT, Disk, Kind, Place
 from hammer2_proofs.plain.sequences.mistakes import require_faults, require_start, require_step
-from hammer2_proofs.plain.sequences.nodes import Nodes
-from hammer2_proofs.plain.sequences.steps import STEPS, is_possible
-from hammer2_proofs.plain.sequences.theorem import Client
+from hammer2_proofs.port.blame import origin_of, refuse_a_lacking_call
 from hammer2_proofs.support.broken_rule import identity_of, rule_broken_by
 from hammer2_proofs.support.cpu_timer import cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.shrinking import shrink, without_blocks
+from hammer2_proofs.theorem import directory
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import EPOCH, JUNK, KINDS, PLACES, ROOT, Disk, Kind, Place
+from hammer2_proofs.theorem.nodes import Nodes
+from hammer2_proofs.theorem.steps import STEPS, is_possible
+from hammer2_proofs.theorem.theorem import Client
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, PfsType
 
 ROLES: Final = {"M": PfsType.MASTER, "S": PfsType.SLAVE, "m": PfsType.SOFT_MASTER, "s": PfsType.SOFT_SLAVE}

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from itertools import combinations, permutations, product
 from typing import Final
 
-from hammer2_proofs.plain.sequences.faults import Fault
-from hammer2_proofs.plain.sequences.media import EPOCH
 from hammer2_proofs.plain.sequences.program import Plan, Program, Step
+from hammer2_proofs.theorem.faults import Fault
+from hammer2_proofs.theorem.media import EPOCH
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 LASTING: Final = (Fault.FLUSH, Fault.COPY, Fault.REMOUNT, Fault.PROMISE, Fault.RESTAMP, Fault.RESTAMP_REPLY, Fault.HANG)

@@ -46,7 +46,7 @@ from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, read_promise
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import ANY_TID
-from hammer2_spec.replication.protocol.state import Phase
+from hammer2_models.replication.protocol.state import Phase
 from hammer2_spec.vocabulary import BrefFlag, BrefType, ChainFlag, Error, PfsType
 
 Point = tuple[int, ...]

@@ -24,8 +24,8 @@ from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, InodeData
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.replication.protocol.state import Client, replacement
-from hammer2_spec.replication.protocol.writing import replacement_pending
+from hammer2_models.replication.protocol.state import Client, replacement
+from hammer2_models.replication.protocol.writing import replacement_pending
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefType, Lookup, OpFlag
 
 OLD_MEDIUM: Final = "its medium was replaced by a newer one; put that one back, or replace the node"

@@ -7,7 +7,7 @@ from hammer2_cluster.core.errors import DivergedError
 from hammer2_cluster.storage.tree.ancestry import History
 from hammer2_cluster.storage.tree.lineage import Receipt, last_write
 from hammer2_cluster.storage.tree.volume_header import ANY_TID
-from hammer2_spec.replication.descent import Sighting
+from hammer2_models.replication.descent import Sighting
 
 TOO_OLD: Final = (
     "its image is too old to be compared with the others; put the node's newer image back, "

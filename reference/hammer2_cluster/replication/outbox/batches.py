@@ -43,7 +43,7 @@ from hammer2_cluster.storage.tree.inode_data import SUPERSEDED, WHITEOUT, InodeD
 from hammer2_cluster.storage.tree.lineage import last_write
 from hammer2_cluster.storage.tree.promises import SOFT_WRITE
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.replication.merging import covered
+from hammer2_models.replication.merging import covered
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, DIRHASH_VISIBLE, KEY_MAX, BrefFlag, PfsSubtype, PfsType
 
 LAST_KEY: Final = (1 << 32) - 1

@@ -33,7 +33,7 @@ from hammer2_cluster.storage.tree.images import unique_id
 from hammer2_cluster.storage.tree.making import find_super_root, open_volume
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError, confirmed_tid, generations
-from hammer2_spec.replication.merging import covered, droppable
+from hammer2_models.replication.merging import covered, droppable
 from hammer2_spec.vocabulary import ClusterFlag, PfsType
 
 Mount = Callable[[], Awaitable[Volume]]

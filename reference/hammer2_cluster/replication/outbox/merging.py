@@ -24,7 +24,7 @@ from hammer2_cluster.storage.files.directory import shown
 from hammer2_cluster.storage.files.filesystem import Filesystem, Flushed
 from hammer2_cluster.storage.files.replicas import Copies, leading
 from hammer2_cluster.storage.tree.inode_data import NAME_MAX, SUPERSEDED, WHITEOUT
-from hammer2_spec.replication.merging import Verdict, Write, covered, verdicts
+from hammer2_models.replication.merging import Verdict, Write, covered, verdicts
 from hammer2_spec.vocabulary import DIRHASH_LOMASK, DIRHASH_VISIBLE
 
 MAX_UNTOLD: Final = 1000

@@ -12,7 +12,7 @@ from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.files.replicas import Replicas, at_key
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.replication.merging import fits
+from hammer2_models.replication.merging import fits
 
 RESTORE_LOG: Final = logging.getLogger("hammer2_cluster.restores")
 RESTORED: Final = "it disagrees with the masters about its last merge, so one side was restored from a backup"

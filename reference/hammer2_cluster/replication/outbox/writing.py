@@ -41,7 +41,7 @@ from hammer2_cluster.storage.tree.inode_data import DIRECTORY, REGULAR_FILE, SUP
 from hammer2_cluster.storage.tree.lookup import stored
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.replication.merging import base_of
+from hammer2_models.replication.merging import base_of
 from hammer2_spec.vocabulary import (
     DIRHASH_LOMASK,
     EMBEDDED_BYTES,

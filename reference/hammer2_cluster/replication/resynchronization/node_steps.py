@@ -16,7 +16,7 @@ from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import StoredChains
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
-from hammer2_spec.replication.protocol.state import syncing
+from hammer2_models.replication.protocol.state import syncing
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
 

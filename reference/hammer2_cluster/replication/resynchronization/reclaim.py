@@ -26,10 +26,10 @@ from hammer2_cluster.storage.tree.chains import StoredChains, dirhash
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.volume import Volume, references_in
 from hammer2_cluster.storage.tree.volume_header import ANY_TID
-from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.replication.participation import Member, may_go_on_without
-from hammer2_spec.replication.protocol.state import Phase
-from hammer2_spec.replication.snapshots import counts_as_holder, may_do_without
+from hammer2_models.replication.participation import Member, may_go_on_without
+from hammer2_models.replication.protocol.state import Phase
+from hammer2_models.replication.snapshots import counts_as_holder, may_do_without
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsSubtype
 
 
@@ -62,7 +62,7 @@ class Reclaimer:
 
     The target does without a snapshot only after it has read whole copies on a majority of the masters, itself
     excluded. Nodes count and drop one at a time, or two could each rely on the other's copy. The rule and its theorem
-    are in ``hammer2_spec.replication.snapshots``.
+    are in ``hammer2_models.replication.snapshots``.
     """
 
     def __init__(self, steps: NodeSteps) -> None:

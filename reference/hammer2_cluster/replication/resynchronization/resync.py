@@ -49,8 +49,8 @@ from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.lineage import last_write, write_receipt
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
 from hammer2_cluster.storage.tree.promises import SOFT_WRITE
-from hammer2_spec.replication.protocol.resynchronization import needs_sync
-from hammer2_spec.replication.protocol.state import Client, Phase, State
+from hammer2_models.replication.protocol.resynchronization import needs_sync
+from hammer2_models.replication.protocol.state import Client, Phase, State
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, BrefType, ChainFlag
 
 CHECKPOINT_EVERY: Final = 1000

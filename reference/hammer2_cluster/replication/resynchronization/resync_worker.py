@@ -22,8 +22,8 @@ from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.runners.node import TooLate, within
 from hammer2_cluster.storage.device.device import DeviceError, FullError
 from hammer2_cluster.storage.tree.volume_header import BadVolumeError
-from hammer2_spec.replication.participation import Member, may_go_on_without
-from hammer2_spec.replication.protocol.state import Phase, syncing
+from hammer2_models.replication.participation import Member, may_go_on_without
+from hammer2_models.replication.protocol.state import Phase, syncing
 
 ATTEMPTS: Final = 3
 """Failures in a row after which a worker retries only on new activity, or after a pause."""

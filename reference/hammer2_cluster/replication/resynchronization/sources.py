@@ -21,7 +21,7 @@ from hammer2_cluster.storage.tree.layout import UNIT_BYTES
 from hammer2_cluster.storage.tree.lineage import committed_tid
 from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED, BadVolumeError, generations
-from hammer2_spec.replication.protocol.state import majority
+from hammer2_models.replication.protocol.state import majority
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
 

@@ -10,7 +10,7 @@ from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.inline import MEDIA
 from hammer2_cluster.storage.device.queued import queue_of
-from hammer2_spec.replication.protocol.state import State, majority
+from hammer2_models.replication.protocol.state import State, majority
 
 
 class Barrier:

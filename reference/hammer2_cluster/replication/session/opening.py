@@ -18,7 +18,7 @@ from hammer2_cluster.storage.tree.ancestry import Present, after_restamp
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.lock_order import to_be_flushed
 from hammer2_cluster.storage.tree.promises import write_promise
-from hammer2_spec.replication.protocol.state import majority
+from hammer2_models.replication.protocol.state import majority
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
 
 RESTAMP_ATTEMPTS: Final = 3

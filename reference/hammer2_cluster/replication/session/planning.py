@@ -1,4 +1,4 @@
-"""Choose the version to recover, before a session writes anything. The rule is ``hammer2_spec.replication.recovery``.
+"""Choose the version to recover, before a session writes anything. The rule is ``hammer2_models.replication.recovery``.
 
 Every version that the rule allows is one that the protocol may adopt. So these observations need no lock: a stale one
 can lead to a worse choice, or to a refusal, but loses no acknowledged write.
@@ -21,10 +21,10 @@ from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.content import Content
 from hammer2_cluster.storage.tree.lineage import committed_tid, last_write
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.replication import recovery
-from hammer2_spec.replication.protocol.state import majority
-from hammer2_spec.replication.recovery import Master
-from hammer2_spec.transition_system import replaced
+from hammer2_models.replication import recovery
+from hammer2_models.replication.protocol.state import majority
+from hammer2_models.replication.recovery import Master
+from hammer2_models.transition_system import replaced
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK
 
 

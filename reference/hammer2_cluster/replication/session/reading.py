@@ -16,9 +16,9 @@ from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.storage.files.directory import wrong_with
 from hammer2_cluster.storage.files.voted import Vote
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS
-from hammer2_spec.replication import recovery
-from hammer2_spec.replication.protocol.reading import quorum_answers
-from hammer2_spec.replication.protocol.state import Phase
+from hammer2_models.replication import recovery
+from hammer2_models.replication.protocol.reading import quorum_answers
+from hammer2_models.replication.protocol.state import Phase
 from hammer2_spec.vocabulary import Resolve
 
 

@@ -14,7 +14,7 @@ from hammer2_cluster.replication.state.numbering import ClientState
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import own
-from hammer2_spec.replication.protocol.state import State, holds_reply, majority
+from hammer2_models.replication.protocol.state import State, holds_reply, majority
 
 RECOVERIES: Final = 10
 """The time for a recovery, which may have to copy, as a multiple of the grace period."""

@@ -29,7 +29,7 @@ from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Fenced
 from hammer2_cluster.storage.files.voted import Vote
 from hammer2_cluster.storage.tree.write_digest import NOTHING, Journal
-from hammer2_spec.replication.protocol.state import Client, Phase
+from hammer2_models.replication.protocol.state import Client, Phase
 
 
 class Unwritten(FilesystemError):

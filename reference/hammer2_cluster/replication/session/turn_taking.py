@@ -9,7 +9,7 @@ from hammer2_cluster.core.errors import QuorumLostError
 from hammer2_cluster.core.retry import Cancelled
 from hammer2_cluster.replication.session.session_context import SessionContext
 from hammer2_cluster.replication.state.writer_queue import Copying, Turn
-from hammer2_spec.replication.protocol.state import Phase
+from hammer2_models.replication.protocol.state import Phase
 
 OPENING: Final = 3
 """The time for opening a session while other clients wait, as a multiple of the grace period."""

@@ -14,7 +14,7 @@ from hammer2_cluster.replication.session.session_context import SessionContext
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS
 from hammer2_cluster.storage.tree.write_digest import NOTHING, SPOILED, Journal
-from hammer2_spec.replication.protocol.state import Phase, majority
+from hammer2_models.replication.protocol.state import Phase, majority
 
 
 class WriteKind(Enum):

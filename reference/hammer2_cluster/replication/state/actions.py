@@ -4,7 +4,7 @@ from enum import StrEnum
 
 
 class Action(StrEnum):
-    """An entry of ``hammer2_spec.replication.protocol.model.STORE_ACTIONS``, which has its guard and its effect."""
+    """An entry of ``hammer2_models.replication.protocol.model.STORE_ACTIONS``, which has its guard and its effect."""
 
     ELECT = "Elect"
     PREEMPT = "Preempt"

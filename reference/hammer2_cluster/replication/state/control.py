@@ -1,6 +1,6 @@
 """The control state of a running cluster, which is the state of the protocol model.
 
-It changes through the action functions of ``hammer2_spec.replication.protocol``, guards included. The only exceptions
+It changes through the action functions of ``hammer2_models.replication.protocol``, guards included. The only exceptions
 are ``learn`` and ``forget``, which correct the record of a disconnected node. ``numbering`` maps its epochs and tids to
 those on disk.
 """
@@ -13,15 +13,15 @@ from typing import Any, Final
 from hammer2_cluster.replication.state import numbering
 from hammer2_cluster.replication.state.numbering import Moment
 from hammer2_cluster.replication.state.writer_queue import Turn, WriterQueue
-from hammer2_spec.replication.protocol.model import INVARIANTS, STORE_ACTIONS
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.model import INVARIANTS, STORE_ACTIONS
+from hammer2_models.replication.protocol.state import (
     UNLIMITED,
     Client,
     Phase,
     Setup,
     State,
 )
-from hammer2_spec.transition_system import name_in_words, replaced
+from hammer2_models.transition_system import name_in_words, replaced
 
 STEPS: Final[dict[str, Callable[..., State | None]]] = {action.name: action.step for action in STORE_ACTIONS}
 REPLACEMENTS: Final = 1000

@@ -10,10 +10,10 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.core import host
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, SOFT_WRITE
-from hammer2_spec.replication.protocol.ranks import ranked
-from hammer2_spec.replication.protocol.reading import answer_tid, quorum_answers
-from hammer2_spec.replication.protocol.sessions import EPOCHS
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.ranks import ranked
+from hammer2_models.replication.protocol.reading import answer_tid, quorum_answers
+from hammer2_models.replication.protocol.sessions import EPOCHS
+from hammer2_models.replication.protocol.state import (
     SEQUENCES,
     Client,
     Node,

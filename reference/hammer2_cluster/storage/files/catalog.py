@@ -39,7 +39,7 @@ from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import UUID_BYTES, StoredChains, dirhash
 from hammer2_cluster.storage.tree.check_codes import matches
 from hammer2_cluster.storage.tree.inode_data import REGULAR_FILE, InodeData
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, MAXCLUSTER, OpFlag, PfsSubtype, PfsType, Resolve
 
 GIVEN_UP: Final = MAXCLUSTER

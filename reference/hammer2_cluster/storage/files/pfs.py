@@ -29,7 +29,6 @@ from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.chains import StoredChains, own
 from hammer2_cluster.storage.tree.inode_data import DIRECTORY, InodeData
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.original.decision.resolve import majority
 from hammer2_spec.vocabulary import (
     DIRHASH_VISIBLE,
     KEY_MAX,
@@ -41,6 +40,7 @@ from hammer2_spec.vocabulary import (
     PfsType,
     Resolve,
 )
+from hammer2_spec.vote.resolve import majority
 
 LABEL: Final = b"ROOT"
 """The label of the live PFS of a store."""

@@ -1,4 +1,4 @@
-"""The ancestry in the volume header, to which the rule of ``hammer2_spec.replication.descent`` applies.
+"""The ancestry in the volume header, to which the rule of ``hammer2_models.replication.descent`` applies.
 
 Only a restamp changes the field. The version's own tid tells how far its session has got, so a write costs nothing.
 """
@@ -13,7 +13,7 @@ from hammer2_cluster.core.unknown import Unknown
 from hammer2_cluster.storage.tree.lineage import Receipt, contradicts, receipt_for
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, SOFT_WRITE
 from hammer2_cluster.storage.tree.volume_header import NO_ANCESTRY, VolumeHeader
-from hammer2_spec.replication.descent import Ancestry, Holding, Sighting, Visit, is_too_old_to_tell, may_overwrite
+from hammer2_models.replication.descent import Ancestry, Holding, Sighting, Visit, is_too_old_to_tell, may_overwrite
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 _BOUNDS: Final = struct.Struct("<QQ")

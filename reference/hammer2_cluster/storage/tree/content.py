@@ -2,7 +2,7 @@
 
 from enum import Enum, auto
 
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 
 
 class Content(Enum):

@@ -29,7 +29,7 @@ from hammer2_cluster.storage.tree.volume_header import (
     check_geometry,
     generations,
 )
-from hammer2_spec.replication import mounting
+from hammer2_models.replication import mounting
 from hammer2_spec.vocabulary import INODE_BYTES, BrefType, Check, PfsType, Resolve
 
 SUPER_ROOT_KEY = 0

@@ -11,7 +11,7 @@ from fastcrc import crc32
 from hammer2_cluster.core import contracts
 from hammer2_cluster.storage.device.device import MIN_BLOCK_BYTES, Device, ReadError
 from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
-from hammer2_spec.replication import descent
+from hammer2_models.replication import descent
 
 _MAGIC: Final = b"H2PROMIS"
 _EPOCH_BYTES: Final = 8

@@ -1,7 +1,7 @@
 """The volume header: the root of everything on a volume.
 
 There are four header slots, and each generation is written to two of them. Writing a generation leaves both copies of
-the previous one intact, and a single bad block never hides the newest. ``hammer2_spec.replication.mounting`` decides
+the previous one intact, and a single bad block never hides the newest. ``hammer2_models.replication.mounting`` decides
 which counts.
 """
 
@@ -28,7 +28,7 @@ from hammer2_cluster.storage.tree.layout import (
     MIN_VOLUME_BYTES,
     header_offset,
 )
-from hammer2_spec.replication import mounting
+from hammer2_models.replication import mounting
 from hammer2_spec.vocabulary import BLOCKREF_BYTES, MAXCLUSTER, SET_COUNT, Check
 
 _FIELDS: Final = struct.Struct("<8sIBBBBQQQ16s16s")
@@ -175,7 +175,7 @@ SECOND_COPIES: Final = (1, 3)
 
 
 def _generation_in(header: VolumeHeader | None, *, is_unreadable: bool) -> int:
-    """Return a header slot as ``hammer2_spec.replication.mounting`` represents it."""
+    """Return a header slot as ``hammer2_models.replication.mounting`` represents it."""
     if header is not None:
         return header.generation
     return mounting.UNREADABLE if is_unreadable else mounting.INVALID

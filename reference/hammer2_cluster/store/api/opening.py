@@ -29,7 +29,7 @@ from hammer2_cluster.store.api.storage.directory import Directory
 from hammer2_cluster.store.api.storage.media import Devices, Media
 from hammer2_cluster.store.api.storage.store_files import initialize
 from hammer2_cluster.store.api.storage.timed_device import check_timeout
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
 
 

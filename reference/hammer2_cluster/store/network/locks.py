@@ -15,7 +15,7 @@ from hammer2_cluster.storage.device.node_state import NodeState
 from hammer2_cluster.storage.device.queued import QueuedDevice, wait_for_queues
 from hammer2_cluster.store.network.messages import LAST_TICKET
 from hammer2_cluster.store.network.remote import RemoteNode, lock_pause
-from hammer2_spec.store import locking
+from hammer2_models.store import locking
 
 
 class Step(Enum):

@@ -1,6 +1,6 @@
 """One node's answers to requests, apart from any transport.
 
-A client locks a majority of the nodes for each operation. ``hammer2_spec.store.locking`` has the rules that make this
+A client locks a majority of the nodes for each operation. ``hammer2_models.store.locking`` has the rules that make this
 safe.
 """
 
@@ -37,7 +37,7 @@ from hammer2_cluster.storage.tree.volume_header import BadVolumeError, VolumeHea
 from hammer2_cluster.store.network import messages as m
 from hammer2_cluster.store.network.faults import Faults
 from hammer2_cluster.store.network.views import Views
-from hammer2_spec.store import locking
+from hammer2_models.store import locking
 
 _CLIENTS: Final = 1024
 """How many clients' last requests are remembered. Tokens keep older repetitions harmless."""

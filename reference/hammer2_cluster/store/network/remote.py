@@ -26,7 +26,7 @@ from hammer2_cluster.storage.device.frozen import Frozen
 from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, PROMISE_OFFSET
 from hammer2_cluster.storage.tree.promises import promised_in
 from hammer2_cluster.store.network import messages as m
-from hammer2_spec.store import locking
+from hammer2_models.store import locking
 
 _FIRST_BATCH_BYTES: Final = 1 << 16
 _MAX_READ_BYTES: Final = 6 << 16

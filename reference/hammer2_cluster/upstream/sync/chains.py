@@ -3,8 +3,8 @@
 from bisect import insort
 from dataclasses import dataclass, field
 
-from hammer2_spec.upstream.sync.runs import Event, Tree, last_key
-from hammer2_spec.upstream.vote.constants import INODE, TOP
+from hammer2_models.upstream.sync.runs import Event, Tree, last_key
+from hammer2_models.upstream.vote.constants import INODE, TOP
 
 
 @dataclass(slots=True, eq=False)

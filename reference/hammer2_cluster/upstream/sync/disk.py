@@ -7,9 +7,9 @@ has already left its parent's table, and is gone from the disk as soon as that p
 """
 
 from hammer2_cluster.upstream.sync.chains import Chain, save
-from hammer2_spec.upstream.sync.repairs import Repairs
-from hammer2_spec.upstream.sync.runs import Tree
-from hammer2_spec.upstream.vote.constants import INODE
+from hammer2_models.upstream.sync.repairs import Repairs
+from hammer2_models.upstream.sync.runs import Tree
+from hammer2_models.upstream.vote.constants import INODE
 
 
 class Disk:

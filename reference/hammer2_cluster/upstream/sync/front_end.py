@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from hammer2_cluster.upstream.sync import chains
 from hammer2_cluster.upstream.sync.chains import Chain
 from hammer2_cluster.upstream.sync.disk import Disk
-from hammer2_spec.upstream.sync.repairs import Repairs
-from hammer2_spec.upstream.sync.runs import Case, Event
-from hammer2_spec.upstream.vote.constants import MASTER
+from hammer2_models.upstream.sync.repairs import Repairs
+from hammer2_models.upstream.sync.runs import Case, Event
+from hammer2_models.upstream.vote.constants import MASTER
 
 
 class FrontEnd:

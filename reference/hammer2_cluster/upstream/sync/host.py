@@ -7,12 +7,12 @@ from hammer2_cluster.upstream import xop
 from hammer2_cluster.upstream.sync import chains
 from hammer2_cluster.upstream.sync.chains import Chain
 from hammer2_cluster.upstream.sync.front_end import FrontEnd
-from hammer2_spec.upstream.sync.repairs import Repairs
-from hammer2_spec.upstream.sync.runs import ENOSPC, QUEUE, Case, End, Event, LogEntry
-from hammer2_spec.upstream.vote import calls
-from hammer2_spec.upstream.vote import repairs as of_vote
-from hammer2_spec.upstream.vote.calls import Entry
-from hammer2_spec.upstream.vote.constants import EINPROGRESS, INODE, NOWAIT, OK, PFSBOUNDARY
+from hammer2_models.upstream.sync.repairs import Repairs
+from hammer2_models.upstream.sync.runs import ENOSPC, QUEUE, Case, End, Event, LogEntry
+from hammer2_models.upstream.vote import calls
+from hammer2_models.upstream.vote import repairs as of_vote
+from hammer2_models.upstream.vote.calls import Entry
+from hammer2_models.upstream.vote.constants import EINPROGRESS, INODE, NOWAIT, OK, PFSBOUNDARY
 
 Feeds = tuple[tuple[Entry, ...], ...]
 """For each slot, all that it will feed in one request."""

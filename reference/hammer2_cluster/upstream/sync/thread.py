@@ -9,9 +9,19 @@ from typing import Final
 from hammer2_cluster.core import contracts
 from hammer2_cluster.upstream.sync.chains import Chain, child_after, child_at, link, lookup, resize, save, unlink
 from hammer2_cluster.upstream.sync.host import Halt, Host
-from hammer2_spec.upstream.sync.repairs import UPSTREAM, Repairs
-from hammer2_spec.upstream.sync.runs import DATA, DIRECT_CHILDREN, DIRENT, EAGAIN, ROOT_NUMBER, Case, End, Outcome, Tree
-from hammer2_spec.upstream.vote.constants import EINPROGRESS, EIO, ENOENT, INODE, OK, TOP
+from hammer2_models.upstream.sync.repairs import UPSTREAM, Repairs
+from hammer2_models.upstream.sync.runs import (
+    DATA,
+    DIRECT_CHILDREN,
+    DIRENT,
+    EAGAIN,
+    ROOT_NUMBER,
+    Case,
+    End,
+    Outcome,
+    Tree,
+)
+from hammer2_models.upstream.vote.constants import EINPROGRESS, EIO, ENOENT, INODE, OK, TOP
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 STACK_LIMIT: Final = 1000

@@ -8,7 +8,7 @@ disk. ``cut`` and ``replies`` have a bit for each client. A test such as ``m.dis
 ``model`` describes.
 """
 
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.state import (
     Client,
     Node,
     Phase,
@@ -27,7 +27,7 @@ from hammer2_spec.replication.protocol.state import (
     without_sync,
     write_disabled,
 )
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 
 def no_quorum_is_connected(m: Setup, s: State) -> bool:

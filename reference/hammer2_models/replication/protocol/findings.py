@@ -3,7 +3,7 @@
 The explorer computes the violated invariant and the shortest trace; ``hammer2-cluster findings`` shows them.
 """
 
-from hammer2_spec.original.findings import Finding
+from hammer2_spec.findings import Finding
 
 PROTOCOL_FINDINGS: dict[str, Finding] = {
     "P01": Finding(

@@ -8,7 +8,7 @@ and ``usable`` if its disk has a complete version. Its ``volatile_tid`` is in me
 
 from collections.abc import Callable
 
-from hammer2_spec.replication.protocol.state import Phase, Setup, State, majority, reached, usable
+from hammer2_models.replication.protocol.state import Phase, Setup, State, majority, reached, usable
 
 
 def synchronized(m: Setup, s: State, c: int) -> bool:

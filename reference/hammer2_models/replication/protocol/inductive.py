@@ -14,7 +14,7 @@ versions. A node's ``snapshot`` is the version that a pass is copying to it, for
 
 from collections.abc import Callable
 
-from hammer2_spec.replication.protocol.invariants import (
+from hammer2_models.replication.protocol.invariants import (
     all_copies_match,
     equal_tids_have_equal_content,
     msynced_and_ssynced_are_accurate,
@@ -23,7 +23,7 @@ from hammer2_spec.replication.protocol.invariants import (
     the_focus_is_valid,
     writable_sessions_share_a_master,
 )
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.state import (
     Client,
     Node,
     Phase,

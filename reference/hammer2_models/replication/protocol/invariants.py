@@ -5,9 +5,9 @@ Contents are bit sets of writes, so ``a & ~b == 0`` says that b contains a. A pr
 applies to a step; ``model`` says to which actions.
 """
 
-from hammer2_spec.replication.protocol.reading import answer_content, has_new_write, quorum_answers
-from hammer2_spec.replication.protocol.resynchronization import needs_sync
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.reading import answer_content, has_new_write, quorum_answers
+from hammer2_models.replication.protocol.resynchronization import needs_sync
+from hammer2_models.replication.protocol.state import (
     Node,
     Phase,
     Setup,

@@ -1,11 +1,11 @@
 """The protocol as a model: actions, invariants, bounds and symmetries.
 
-Read ``hammer2_spec.replication.survival`` first. It has the part that safety depends on, without switches or bounds.
+Read ``hammer2_models.replication.survival`` first. It has the part that safety depends on, without switches or bounds.
 """
 
 from collections.abc import Callable
 
-from hammer2_spec.replication.protocol import (
+from hammer2_models.replication.protocol import (
     failures,
     inductive,
     invariants,
@@ -16,11 +16,11 @@ from hammer2_spec.replication.protocol import (
     witnesses,
     writing,
 )
-from hammer2_spec.replication.protocol.goals import goal_of, no_write_is_pending
-from hammer2_spec.replication.protocol.notation import SHOWN
-from hammer2_spec.replication.protocol.ranks import ranked
-from hammer2_spec.replication.protocol.sessions import EPOCHS
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.goals import goal_of, no_write_is_pending
+from hammer2_models.replication.protocol.notation import SHOWN
+from hammer2_models.replication.protocol.ranks import ranked
+from hammer2_models.replication.protocol.sessions import EPOCHS
+from hammer2_models.replication.protocol.state import (
     SEQUENCES,
     UNLIMITED,
     Client,
@@ -32,7 +32,7 @@ from hammer2_spec.replication.protocol.state import (
     majority,
     mixture,
 )
-from hammer2_spec.transition_system import Action, Model, StepInvariant
+from hammer2_models.transition_system import Action, Model, StepInvariant
 
 CLIENTS, NODES, MASTERS, SOFT, ALL_EPOCHS = "clients", "nodes", "masters", "soft", "epochs"
 

@@ -5,8 +5,8 @@
 
 from collections.abc import Callable, Mapping
 
-from hammer2_spec.replication.protocol.state import Setup, epoch_of, mixture, replacement, sequence_of
-from hammer2_spec.replication.protocol.tree import MIXED, TreeSetup
+from hammer2_models.replication.protocol.state import Setup, epoch_of, mixture, replacement, sequence_of
+from hammer2_models.replication.protocol.tree import MIXED, TreeSetup
 
 
 def tid(_m: Setup, number: int) -> str:

@@ -7,8 +7,8 @@ or a tid, or later comparisons would change their results.
 ``m`` is the setup, and ``s`` the state.
 """
 
-from hammer2_spec.replication.protocol.sessions import EPOCHS
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.sessions import EPOCHS
+from hammer2_models.replication.protocol.state import (
     SEQUENCES,
     Client,
     Node,

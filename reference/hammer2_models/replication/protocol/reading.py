@@ -9,8 +9,8 @@ A content is a bit set of writes, in which the bit ``mixture`` marks a half-copi
 was acknowledged or read. A test such as ``m.read_flushed`` is a switch, which ``model`` describes.
 """
 
-from hammer2_spec.replication.protocol.state import Node, Setup, State, majority, mixture, usable
-from hammer2_spec.transition_system import replaced
+from hammer2_models.replication.protocol.state import Node, Setup, State, majority, mixture, usable
+from hammer2_models.transition_system import replaced
 
 
 def answers(m: Setup, node: Node, i: int) -> bool:

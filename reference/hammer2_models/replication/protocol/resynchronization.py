@@ -8,8 +8,8 @@ new writes; otherwise a busy client could keep the node behind forever.
 state, or None if it is not enabled.
 """
 
-from hammer2_spec.replication.protocol.sessions import is_source
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.sessions import is_source
+from hammer2_models.replication.protocol.state import (
     Client,
     Node,
     Phase,
@@ -27,7 +27,7 @@ from hammer2_spec.replication.protocol.state import (
     without_sync,
     write_disabled,
 )
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 
 def needs_sync(client: Client, node: Node) -> bool:

@@ -9,7 +9,7 @@ tid.
 state, or None if it is not enabled.
 """
 
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.state import (
     UNLIMITED,
     Client,
     Node,
@@ -36,7 +36,7 @@ from hammer2_spec.replication.protocol.state import (
     without_sync,
     write_disabled,
 )
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 EPOCHS = 15
 """Epochs are less than this."""

@@ -3,14 +3,14 @@
 No other action reads its state, so it is not part of a quorum, not a resync target, and exempt from convergence.
 This is the original's design, which has no merge, and event logs may use it. To this protocol, the store's own soft
 masters are slaves: they keep their writes outside the replicated tree, by the rules of
-``hammer2_spec.replication.merging``.
+``hammer2_models.replication.merging``.
 
 ``s`` is the state, ``c`` the index of a client and ``k`` that of a soft master.
 """
 
-from hammer2_spec.replication.protocol.resynchronization import target_tid
-from hammer2_spec.replication.protocol.state import Phase, Setup, State
-from hammer2_spec.transition_system import replaced
+from hammer2_models.replication.protocol.resynchronization import target_tid
+from hammer2_models.replication.protocol.state import Phase, Setup, State
+from hammer2_models.transition_system import replaced
 
 
 def soft_follow(_m: Setup, s: State, c: int, k: int) -> State | None:

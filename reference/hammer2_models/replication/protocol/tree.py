@@ -15,7 +15,7 @@ or None if it is not enabled.
 
 from typing import NamedTuple
 
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 
 class Element(NamedTuple):

@@ -4,10 +4,10 @@
 write changes. An equal tid *certifies* a subtree, so that a pass skips it, unless a *mark* says that it is half copied.
 """
 
-from hammer2_spec.replication.protocol import tree
-from hammer2_spec.replication.protocol.notation import SHOWN_OF_TREES
-from hammer2_spec.replication.protocol.tree import MIXED, Element, Tree, TreeSetup
-from hammer2_spec.transition_system import Action, Model, StepInvariant
+from hammer2_models.replication.protocol import tree
+from hammer2_models.replication.protocol.notation import SHOWN_OF_TREES
+from hammer2_models.replication.protocol.tree import MIXED, Element, Tree, TreeSetup
+from hammer2_models.transition_system import Action, Model, StepInvariant
 
 ELEMENTS, MASKS = "elements", "masks"
 PARENTS = (0, 0, 0, 1, 1, 2)

@@ -3,9 +3,9 @@
 ``m`` is the setup, ``s`` the state, ``c`` the index of a client and ``i`` that of a node.
 """
 
-from hammer2_spec.replication.protocol.invariants import may_write
-from hammer2_spec.replication.protocol.resynchronization import orphaned
-from hammer2_spec.replication.protocol.state import Phase, Setup, State, Sync, reached, syncing
+from hammer2_models.replication.protocol.invariants import may_write
+from hammer2_models.replication.protocol.resynchronization import orphaned
+from hammer2_models.replication.protocol.state import Phase, Setup, State, Sync, reached, syncing
 
 
 def a_new_session_has_a_quorum_after_a_failure(m: Setup, s: State) -> bool:

@@ -8,7 +8,7 @@ later election finds it.
 state, or None if it is not enabled.
 """
 
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.state import (
     SEQUENCES,
     Node,
     Phase,
@@ -31,7 +31,7 @@ from hammer2_spec.replication.protocol.state import (
     without_sync,
     write_disabled,
 )
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 
 def at_the_last_version(m: Setup, s: State, c: int) -> int:

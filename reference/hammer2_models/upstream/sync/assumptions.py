@@ -13,10 +13,10 @@ of all nodes at each *moment*. It makes up to three *requests* of the other node
 from collections.abc import Iterator
 from itertools import pairwise, starmap
 
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.sync.definitions import chains, falsely_certified, inode_count, intact, same
-from hammer2_spec.upstream.sync.runs import Case, History, Path, Tree, last_key
-from hammer2_spec.upstream.vote.constants import ECHECK, EIO, MASTER, OK, SUPROOT
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.sync.definitions import chains, falsely_certified, inode_count, intact, same
+from hammer2_models.upstream.sync.runs import Case, History, Path, Tree, last_key
+from hammer2_models.upstream.vote.constants import ECHECK, EIO, MASTER, OK, SUPROOT
 
 _ABOVE_THE_ROOT: Path = (-1,)
 """Stands for the parent of a root."""

@@ -9,8 +9,8 @@ from functools import lru_cache
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from hammer2_spec.upstream.sync.runs import ENOSPC, Case, Event, History, Moment, Path, Tree
-from hammer2_spec.upstream.vote.constants import INODE, MASTER
+from hammer2_models.upstream.sync.runs import ENOSPC, Case, Event, History, Moment, Path, Tree
+from hammer2_models.upstream.vote.constants import INODE, MASTER
 
 SIGNALS: Final = ("stop", "freeze", "remaster")
 remembered: Final = lru_cache(4096)

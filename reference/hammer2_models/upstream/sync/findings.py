@@ -15,8 +15,8 @@ found, also called the *three patches*. So "step 3" is ``avoid_panics``.
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
-from hammer2_spec.upstream.sync.properties import BY_NAME
-from hammer2_spec.upstream.sync.repairs import OF_THE_THREAD, OF_THE_VOTE, Repairs, applying
+from hammer2_models.upstream.sync.properties import BY_NAME
+from hammer2_models.upstream.sync.repairs import OF_THE_THREAD, OF_THE_VOTE, Repairs, applying
 
 VOTE: Final = "vote"
 """In a list of switches, this name stands for all repairs of the vote together."""

@@ -5,9 +5,9 @@ A parameter ``it`` is the chain or event to describe.
 
 from collections.abc import Iterator
 
-from hammer2_spec.upstream.sync.runs import DATA, EAGAIN, ENOSPC, ROOT_NUMBER, Event, LogEntry, Tree
-from hammer2_spec.upstream.vote import notation
-from hammer2_spec.upstream.vote.constants import ECHECK, INODE
+from hammer2_models.upstream.sync.runs import DATA, EAGAIN, ENOSPC, ROOT_NUMBER, Event, LogEntry, Tree
+from hammer2_models.upstream.vote import notation
+from hammer2_models.upstream.vote.constants import ECHECK, INODE
 
 
 def code_name(code: int) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import islice, pairwise
 from typing import Final
 
-from hammer2_spec.upstream.sync.definitions import (
+from hammer2_models.upstream.sync.definitions import (
     SIGNALS,
     Pass,
     can_converge,
@@ -31,8 +31,8 @@ from hammer2_spec.upstream.sync.definitions import (
     same,
     votes,
 )
-from hammer2_spec.upstream.sync.runs import ROOT_NUMBER, History, Path
-from hammer2_spec.upstream.vote.constants import INODE, MASTER, OK
+from hammer2_models.upstream.sync.runs import ROOT_NUMBER, History, Path
+from hammer2_models.upstream.vote.constants import INODE, MASTER, OK
 
 # ---- deleting and overwriting
 

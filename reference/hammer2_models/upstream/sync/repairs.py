@@ -6,8 +6,8 @@ The thread is the one that resynchronizes a node. The comment at each switch nam
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
+from hammer2_models.upstream.vote import repairs as of_vote
 from hammer2_spec.switches import chosen
-from hammer2_spec.upstream.vote import repairs as of_vote
 
 
 class Repairs(NamedTuple):

@@ -7,7 +7,7 @@ children. docs/reference/sync.md describes each event and log entry.
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 
-from hammer2_spec.upstream.vote.constants import INODE, TOP
+from hammer2_models.upstream.vote.constants import INODE, TOP
 
 DATA: Final = 3
 DIRENT: Final = 4

@@ -8,8 +8,8 @@ in ``HARMED`` are given by pfs_nmasters and a text that ``notation`` explains.
 
 from typing import Final
 
-from hammer2_spec.upstream.vote.calls import Call, Run
-from hammer2_spec.upstream.vote.notation import parse_call, parse_run
+from hammer2_models.upstream.vote.calls import Call, Run
+from hammer2_models.upstream.vote.notation import parse_call, parse_run
 
 GROUPS: Final = (
     ("clear_flags",),

@@ -10,9 +10,9 @@ an entry without a chain.
 from enum import Enum
 from typing import Final, NamedTuple
 
-from hammer2_spec.upstream.vote import collect
-from hammer2_spec.upstream.vote.calls import Chain, Entry
-from hammer2_spec.upstream.vote.constants import ECHECK, EIO, ENOENT
+from hammer2_models.upstream.vote import collect
+from hammer2_models.upstream.vote.calls import Chain, Entry
+from hammer2_models.upstream.vote.constants import ECHECK, EIO, ENOENT
 
 
 class Effect(Enum):

@@ -7,7 +7,7 @@ keys, and ``ddflag`` is nonzero if the members are inodes.
 
 from typing import Final, Literal, NamedTuple
 
-from hammer2_spec.upstream.vote.constants import INODE, LOCKED, NOWAIT
+from hammer2_models.upstream.vote.constants import INODE, LOCKED, NOWAIT
 
 
 class Chain(NamedTuple):

@@ -13,8 +13,8 @@ and the copies conflict (EDEADLK).
 
 from typing import Final
 
-from hammer2_spec.upstream.vote.calls import Call, Chain, Result, Slot
-from hammer2_spec.upstream.vote.constants import (
+from hammer2_models.upstream.vote.calls import Call, Chain, Result, Slot
+from hammer2_models.upstream.vote.constants import (
     EDEADLK,
     EINPROGRESS,
     EIO,

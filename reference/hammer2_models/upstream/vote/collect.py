@@ -11,10 +11,10 @@ from collections.abc import Iterable
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.vote.calls import COLLECT, NO_CHAIN, Chain, Collected, Entry, Event, Run
-from hammer2_spec.upstream.vote.check import same_version
-from hammer2_spec.upstream.vote.constants import EINPROGRESS, ENOENT, NO_AGREEMENT, OK, TOP, VOTERS, WAITALL
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.vote.calls import COLLECT, NO_CHAIN, Chain, Collected, Entry, Event, Run
+from hammer2_models.upstream.vote.check import same_version
+from hammer2_models.upstream.vote.constants import EINPROGRESS, ENOENT, NO_AGREEMENT, OK, TOP, VOTERS, WAITALL
 
 # ---- definitions
 

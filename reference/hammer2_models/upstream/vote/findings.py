@@ -9,9 +9,9 @@ An example is pfs_nmasters and a text in the words of ``notation``. In a call of
 
 from typing import Final, NamedTuple
 
-from hammer2_spec.upstream.vote import check, collect
-from hammer2_spec.upstream.vote.calls import Call, Run
-from hammer2_spec.upstream.vote.notation import parse_call, parse_run
+from hammer2_models.upstream.vote import check, collect
+from hammer2_models.upstream.vote.calls import Call, Run
+from hammer2_models.upstream.vote.notation import parse_call, parse_run
 
 
 class Finding(NamedTuple):

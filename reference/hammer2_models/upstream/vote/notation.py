@@ -8,11 +8,11 @@ from collections.abc import Mapping, Sequence
 from enum import IntEnum
 from typing import Any, Final
 
-from hammer2_spec.original.decision.notation import TYPE_NUMBERS, read_integer, type_name
-from hammer2_spec.upstream.vote import constants
-from hammer2_spec.upstream.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Entry, Event, Run, Slot
-from hammer2_spec.upstream.vote.constants import INVALID, NOWAIT, NULL, TOP, WAITALL
+from hammer2_models.upstream.vote import constants
+from hammer2_models.upstream.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Entry, Event, Run, Slot
+from hammer2_models.upstream.vote.constants import INVALID, NOWAIT, NULL, TOP, WAITALL
 from hammer2_spec.vocabulary import MAXCLUSTER, names_of
+from hammer2_spec.vote.notation import TYPE_NUMBERS, read_integer, type_name
 
 CODES: Final = {name: getattr(constants, name) for name in ("OK", "EIO", "ENOENT", "EINPROGRESS", "EDEADLK", "ESRCH")}
 CODE_NAMES: Final = {code: name for name, code in CODES.items()} | {None: "KKASSERT"}

@@ -7,9 +7,9 @@ A *caller* is a kind of kernel operation that uses the vote. A run lists the nod
 from itertools import groupby
 from typing import Final, NamedTuple
 
-from hammer2_spec.upstream.vote.callers import Effect, mounted_count
-from hammer2_spec.upstream.vote.calls import Run
-from hammer2_spec.upstream.vote.notation import parse_run
+from hammer2_models.upstream.vote.callers import Effect, mounted_count
+from hammer2_models.upstream.vote.calls import Run
+from hammer2_models.upstream.vote.notation import parse_run
 
 
 class Reach(NamedTuple):

@@ -9,7 +9,7 @@ not enabled. A node's ``target`` is the tid that its running resync copies.
 from enum import IntEnum
 from typing import NamedTuple
 
-from hammer2_spec.transition_system import Action, Model, replaced
+from hammer2_models.transition_system import Action, Model, replaced
 
 
 class Status(IntEnum):

@@ -9,10 +9,10 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from hammer2_proofs.common.dask_cluster import DaskCluster, WorkerLost
 from hammer2_proofs.engines.explorer.generate import Kernels
 from hammer2_proofs.engines.explorer.partition import Batch, Partition
 from hammer2_proofs.engines.explorer.pool import Plan, Tally
-from hammer2_proofs.support.dask_cluster import DaskCluster, WorkerLost
 
 DELIVERY_SECONDS: Final = 300
 

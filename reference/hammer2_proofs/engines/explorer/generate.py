@@ -15,9 +15,9 @@ from itertools import groupby, pairwise
 from math import prod
 from typing import TYPE_CHECKING, Any
 
+from hammer2_models.transition_system import Action, Model
 from hammer2_proofs.engines.explorer.layout import WORD_BITS, Key, Layout, alike_keys
 from hammer2_proofs.engines.explorer.translate import Translator
-from hammer2_spec.transition_system import Action, Model
 
 if TYPE_CHECKING:
     from hammer2_proofs.engines.explorer.machine import Machine

@@ -7,8 +7,8 @@ cycle that never reaches the goal.
 from enum import IntEnum
 from typing import Any
 
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer.trace import Trace
-from hammer2_spec.transition_system import Model
 
 EXACT = 2**53
 """Above this, a reader that parses JSON numbers as floats may round an integer."""

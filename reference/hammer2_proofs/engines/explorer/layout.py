@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, get_args, get_origin, get_type_hints
 
-from hammer2_spec.transition_system import Model
+from hammer2_models.transition_system import Model
 
 KEY_BITS = 63
 MOST = 2**15 - 2

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer.dialect.signatures import setup_vector
 from hammer2_proofs.engines.explorer.generate import (
     LOG_OUTSIDE,
@@ -23,7 +24,6 @@ from hammer2_proofs.engines.explorer.generate import (
     vector_size,
 )
 from hammer2_proofs.engines.explorer.layout import Layout
-from hammer2_spec.transition_system import Model
 
 if TYPE_CHECKING:
     from hammer2_proofs.engines.explorer.machine import Machine

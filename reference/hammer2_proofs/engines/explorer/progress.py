@@ -11,13 +11,13 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from hammer2_models.transition_system import name_in_words
 from hammer2_proofs.engines.explorer.generate import LOG_FAILED
 from hammer2_proofs.engines.explorer.graph import LABELS, Graph
 from hammer2_proofs.engines.explorer.pool import Notes, scratch
 from hammer2_proofs.engines.explorer.report import steps_of, violation
 from hammer2_proofs.engines.explorer.search import Found
 from hammer2_proofs.engines.explorer.trace import Trace, follow, trace_to
-from hammer2_spec.transition_system import name_in_words
 
 UNFAIR = -1
 FAULT = -2

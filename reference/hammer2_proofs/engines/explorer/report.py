@@ -7,10 +7,10 @@ and the fields that each step changes.
 
 from typing import Any
 
+from hammer2_models.transition_system import name_in_words
 from hammer2_proofs.engines.explorer.itf import value
 from hammer2_proofs.engines.explorer.search import Found
 from hammer2_proofs.engines.explorer.trace import Trace, changes, trace_of_step, trace_to
-from hammer2_spec.transition_system import name_in_words
 
 
 def traces(found: Found) -> dict[str, Trace]:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_models.transition_system import Action, Model, name_in_words
 from hammer2_proofs.engines.explorer.dialect.signatures import setup_vector
 from hammer2_proofs.engines.explorer.generate import (
     LOG_CULPRIT,
@@ -24,7 +25,6 @@ from hammer2_proofs.engines.explorer.generate import (
 from hammer2_proofs.engines.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.engines.explorer.pool import FULLEST, Notes, Numbers, Plan, Pool, Tally
 from hammer2_proofs.engines.explorer.workers import Threads, Workers
-from hammer2_spec.transition_system import Action, Model, name_in_words
 
 if TYPE_CHECKING:
     from hammer2_proofs.engines.explorer.machine import Machine

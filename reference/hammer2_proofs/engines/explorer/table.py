@@ -9,8 +9,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer.trace import Trace, changes, fields, member, shown
-from hammer2_spec.transition_system import Model
 
 RENUMBERED = "tids renumbered"
 """The label of the row for the changes made by normalizing tids."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from hammer2_spec.transition_system import Model, StepInvariant
+from hammer2_models.transition_system import Model, StepInvariant
 
 if TYPE_CHECKING:  # stored traces are shown without numpy
     from hammer2_proofs.engines.explorer.search import Found

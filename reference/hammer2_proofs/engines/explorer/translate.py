@@ -15,13 +15,13 @@ import inspect
 from collections.abc import Callable
 from typing import Any, get_type_hints
 
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer.dialect.signatures import attribute_uses
 from hammer2_proofs.engines.explorer.dialect.statements import Statements
 from hammer2_proofs.engines.explorer.dialect.syntax import bound_names, check_syntax
 from hammer2_proofs.engines.explorer.dialect.terms import NotInDialect, Result, Scope, Translated
 from hammer2_proofs.engines.explorer.layout import Layout
-from hammer2_proofs.engines.smt.source import is_record, read_source
-from hammer2_spec.transition_system import Model
+from hammer2_proofs.smt.source import is_record, read_source
 
 
 class Translator(Statements):

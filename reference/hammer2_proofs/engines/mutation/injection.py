@@ -3,7 +3,7 @@
 A list is a TOML file with one table for each bug, whose keys are the fields of ``Bug``::
 
     ["a slave votes"]
-    edits = [["hammer2_spec.replication.protocol.reading:answers", "i < m.masters", "True"]]
+    edits = [["hammer2_models.replication.protocol.reading:answers", "i < m.masters", "True"]]
 """
 
 import ast
@@ -20,7 +20,7 @@ from types import CodeType
 from typing import Final, NamedTuple
 
 from hammer2_proofs.engines.mutation.pieces import replace_piece
-from hammer2_proofs.engines.smt.source import codes_in
+from hammer2_proofs.smt.source import codes_in
 
 _SERIAL_NUMBERS: Final = count(1)
 

@@ -15,10 +15,10 @@ from crosshair.util import CrosshairUnsupported
 from hammer2_cluster.original.objects import Blockref, Chain, Cluster, Pfs
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_proofs.engines.symbolic.members import Symbolic, assign, blockref_fields, chain_fields, cluster_fields
-from hammer2_proofs.engines.symbolic.words import WORD_BITS, FlagWord, flag_word, number
 from hammer2_proofs.original.contracts.bounds import ANCESTORS, COUNT_MAX, MEMBERS
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
+from hammer2_proofs.symbolic.members import Symbolic, assign, blockref_fields, chain_fields, cluster_fields
+from hammer2_proofs.symbolic.words import WORD_BITS, FlagWord, flag_word, number
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER, NMASTERS_MAX
 
 WORDS = frozenset({"flags", "check_algo"})

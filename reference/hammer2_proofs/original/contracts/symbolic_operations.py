@@ -20,10 +20,10 @@ from hammer2_cluster.original import locking, modifying
 from hammer2_cluster.original.chain_layer import ChainLayer
 from hammer2_cluster.original.objects import Chain, Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
-from hammer2_proofs.engines.symbolic.words import WORD_BITS, flag_word, number
 from hammer2_proofs.original.contracts.bounds import MEMBERS, MODSYNC_REFS
 from hammer2_proofs.original.contracts.symbolic_clusters import make_cluster
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_proofs.symbolic.words import WORD_BITS, flag_word, number
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, NMASTERS_MAX, BrefType, ChainFlag, Error, PfsType
 
 OPERATIONS: Final = (locking.resolve, locking.lock, locking.unlock, modifying.modify, modifying.modsync)

@@ -1,1 +1,1 @@
-"""Proofs about hammer2_cluster_resolve."""
+"""Proofs about the reference's resolve: it equals its specification, and each property needs certain repairs."""

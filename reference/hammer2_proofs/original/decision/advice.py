@@ -13,17 +13,17 @@ from typing import Any
 import z3
 
 from hammer2_cluster.original import resolve
-from hammer2_proofs.engines.smt.obligations import NotReproduced
-from hammer2_proofs.engines.smt.regressions import witness
+from hammer2_proofs.common.safe_repairs import Checker, Planner, Switches
 from hammer2_proofs.original.decision import stored_matrix
-from hammer2_proofs.original.decision.counting import formula
 from hammer2_proofs.original.decision.examples import Example, drawn, judge
-from hammer2_proofs.original.decision.inputs import any_semantics
 from hammer2_proofs.original.decision.matrix import with_repairs
-from hammer2_proofs.original.decision.questions import Question, cases, question
-from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
-from hammer2_spec.original.decision.properties import PROPERTIES, PairProperty
-from hammer2_spec.original.semantics import Semantics
+from hammer2_proofs.quorum.counting import formula
+from hammer2_proofs.quorum.inputs import any_semantics
+from hammer2_proofs.quorum.questions import Question, cases, question
+from hammer2_proofs.smt.obligations import NotReproduced
+from hammer2_proofs.smt.regressions import witness
+from hammer2_spec.semantics import Semantics
+from hammer2_spec.vote.properties import PROPERTIES, PairProperty
 
 type Instance = tuple[int, Example]
 """The index of a property, and an input for it."""

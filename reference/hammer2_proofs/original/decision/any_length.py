@@ -3,9 +3,9 @@
 import ast
 from dataclasses import dataclass
 
-from hammer2_proofs.engines.smt.expressions import Here
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.values import Number, Value
+from hammer2_proofs.smt.expressions import Here
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.values import Number, Value
 
 
 @dataclass(frozen=True, eq=False)

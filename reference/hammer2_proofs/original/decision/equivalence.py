@@ -16,9 +16,10 @@ from types import ModuleType
 from typing import Any, Final, NamedTuple
 
 import hammer2_cluster.original.resolve
-import hammer2_spec.original.decision.resolve
-from hammer2_proofs.engines.smt.lift import Demanded, Lifter, Stand
-from hammer2_proofs.engines.smt.obligations import (
+import hammer2_spec.vote.resolve
+from hammer2_proofs.quorum.inputs import any_configuration, any_quorum, any_semantics
+from hammer2_proofs.smt.lift import Demanded, Lifter, Stand
+from hammer2_proofs.smt.obligations import (
     NotReproduced,
     Obligation,
     Read,
@@ -26,15 +27,14 @@ from hammer2_proofs.engines.smt.obligations import (
     Wanted,
     anything,
 )
-from hammer2_proofs.engines.smt.stubs import only_for
-from hammer2_proofs.engines.smt.values import Truth, Value, bit_and, disjunction, equal, negation, no_precondition
-from hammer2_proofs.original.decision.inputs import any_configuration, any_quorum, any_semantics
+from hammer2_proofs.smt.stubs import only_for
+from hammer2_proofs.smt.values import Truth, Value, bit_and, disjunction, equal, negation, no_precondition
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.decision.configuration import Slot, Verdict
-from hammer2_spec.original.decision.notation import draw
-from hammer2_spec.original.decision.resolve import members, votes_at
-from hammer2_spec.original.semantics import Semantics, describe
+from hammer2_spec.semantics import Semantics, describe
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag, PfsType
+from hammer2_spec.vote.configuration import Slot, Verdict
+from hammer2_spec.vote.notation import draw
+from hammer2_spec.vote.resolve import members, votes_at
 
 UNCUT: Final = 3
 """The largest size that also gets a monolithic proof."""
@@ -89,7 +89,7 @@ def obligations(
 
 
 def _pairs(program: ModuleType, configuration: Mapping[str, Value], *, whole: bool) -> Iterator[Pair]:
-    specification = hammer2_spec.original.decision.resolve
+    specification = hammer2_spec.vote.resolve
     passes: Cut = {program.quorum: specification.quorum, program.choose: specification.choose}
     every = {**configuration, "semantics": any_semantics()}
     view = {name: every[name] for name in ("slots", "pfs_nmasters", "semantics")}

@@ -9,15 +9,15 @@ false.
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from hammer2_cluster.core.program import pasted
 from hammer2_cluster.original import resolve
-from hammer2_spec.original.decision.configuration import Configuration, Verdict
-from hammer2_spec.original.decision.notation import (
+from hammer2_proofs.support.command_lines import pasted
+from hammer2_spec.semantics import Semantics, describe
+from hammer2_spec.vote.configuration import Configuration, Verdict
+from hammer2_spec.vote.notation import (
     arguments,
     verdict_lines,
 )
-from hammer2_spec.original.decision.properties import AnyProperty, Property
-from hammer2_spec.original.semantics import Semantics, describe
+from hammer2_spec.vote.properties import AnyProperty, Property
 
 
 class Example(NamedTuple):

@@ -11,17 +11,17 @@ and two clients at one moment see the same tid.
 from collections.abc import Iterator
 from typing import Final
 
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import Obligation, Wanted
-from hammer2_proofs.engines.smt.values import Optional, conjunction, equal, optional
 from hammer2_proofs.original.decision import property_proofs
-from hammer2_proofs.original.decision.counting import Counts
-from hammer2_proofs.original.decision.inputs import any_configuration
+from hammer2_proofs.quorum.counting import Counts
+from hammer2_proofs.quorum.inputs import any_configuration
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Obligation, Wanted
+from hammer2_proofs.smt.values import Optional, conjunction, equal, optional
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
-from hammer2_spec.original.decision.resolve import resolve, votes_at
-from hammer2_spec.original.semantics import REPAIRED, all_but
+from hammer2_spec.semantics import REPAIRED, all_but
 from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.master_count import INTERSECTION, with_raised_count
+from hammer2_spec.vote.resolve import resolve, votes_at
 
 _WITHOUT_IT: Final = all_but("counted_masters")
 

@@ -20,8 +20,6 @@ from typing import Final, NamedTuple, NoReturn
 
 import click
 
-from hammer2_cluster.core.program import pasted
-from hammer2_proofs.engines.smt.obligations import NotReproduced, Status, discharge
 from hammer2_proofs.original.decision.examples import Example, drawn, judge, known
 from hammer2_proofs.original.decision.property_proofs import PropertyStatus, Search, judgement, proved, with_at_least
 from hammer2_proofs.original.decision.stored_matrix import (
@@ -36,10 +34,12 @@ from hammer2_proofs.original.decision.stored_matrix import (
     row_digests,
     unchanged_rows,
 )
+from hammer2_proofs.smt.obligations import NotReproduced, Status, discharge
+from hammer2_proofs.support.command_lines import pasted
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty
-from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
+from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe
 from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.properties import PROPERTIES, AnyProperty
 
 FEW: Final = 3
 """The largest size searched for an example that shows a repair to be needed."""

@@ -16,7 +16,12 @@ from typing import Any, Final, NamedTuple, cast
 import z3
 
 from hammer2_cluster.original import resolve
-from hammer2_proofs.engines.smt.obligations import (
+from hammer2_proofs.original.decision import symmetry
+from hammer2_proofs.original.decision.examples import Example, drawn, judge
+from hammer2_proofs.quorum import counting
+from hammer2_proofs.quorum.inputs import any_semantics
+from hammer2_proofs.quorum.questions import Question, cases, for_all_sizes, question
+from hammer2_proofs.smt.obligations import (
     TIMEOUT_SECONDS,
     NoAnswer,
     NotReproduced,
@@ -28,19 +33,15 @@ from hammer2_proofs.engines.smt.obligations import (
     check_in_time,
     discharge,
 )
-from hammer2_proofs.engines.smt.values import Bits, Optional, concrete, negation
-from hammer2_proofs.original.decision import counting, symmetry
-from hammer2_proofs.original.decision.examples import Example, drawn, judge
-from hammer2_proofs.original.decision.inputs import any_semantics
-from hammer2_proofs.original.decision.questions import Question, cases, for_all_sizes, question
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration
-from hammer2_spec.original.decision.properties import (
+from hammer2_proofs.smt.values import Bits, Optional, concrete, negation
+from hammer2_spec.semantics import Semantics, describe
+from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.configuration import FOREIGN, Configuration
+from hammer2_spec.vote.properties import (
     PROPERTIES,
     AnyProperty,
     the_order_of_slots_decides_only_between_equals,
 )
-from hammer2_spec.original.semantics import Semantics, describe
-from hammer2_spec.vocabulary import MAXCLUSTER
 
 RESOURCES: Final = 60_000_000
 """z3's deterministic resource limit for finding an example, about twenty seconds."""

@@ -14,22 +14,22 @@ from types import ModuleType
 from typing import Any, Final
 
 import hammer2_cluster.original.resolve
-import hammer2_spec.original.decision.configuration
-import hammer2_spec.original.decision.properties
-import hammer2_spec.original.decision.resolve
 import hammer2_spec.vocabulary
+import hammer2_spec.vote.configuration
+import hammer2_spec.vote.properties
+import hammer2_spec.vote.resolve
+from hammer2_proofs.common.source_hash import import_identity, imports_of, source_hash, syntax_of
 from hammer2_proofs.original.decision.examples import Example
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_proofs.support.source_hash import import_identity, imports_of, source_hash, syntax_of
-from hammer2_spec.original.decision.configuration import Configuration, Slot
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS
+from hammer2_spec.semantics import RESOLVE_REPAIRS
+from hammer2_spec.vote.configuration import Configuration, Slot
 
 STORED: Final = RESULTS / "resolve.json"
 SOURCES: Final[tuple[ModuleType, ...]] = (
     hammer2_cluster.original.resolve,
-    hammer2_spec.original.decision.configuration,
-    hammer2_spec.original.decision.properties,
-    hammer2_spec.original.decision.resolve,
+    hammer2_spec.vote.configuration,
+    hammer2_spec.vote.properties,
+    hammer2_spec.vote.resolve,
     hammer2_spec.vocabulary,
 )
 
@@ -44,7 +44,7 @@ def digest() -> str:
 
 def row_digests() -> dict[str, str]:
     """Hash the inputs of each row: the decision, the property, and the definitions that the property uses."""
-    properties = hammer2_spec.original.decision.properties
+    properties = hammer2_spec.vote.properties
     files = {module.__name__: Path(str(module.__file__)) for module in SOURCES if module is not properties}
     common = source_hash(files.values())
     module_logic = {name: syntax_of(file.read_bytes()).logic for name, file in files.items()}

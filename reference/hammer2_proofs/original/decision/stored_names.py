@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Final
 
 import hammer2_cluster.original.resolve
-import hammer2_spec.original.decision.resolve
-from hammer2_proofs.engines.smt.obligations import Obligation
+import hammer2_spec.vote.resolve
 from hammer2_proofs.original.decision import equivalence
+from hammer2_proofs.smt.obligations import Obligation
 from hammer2_proofs.support.paths import RESULTS
 
 STORED: Final = RESULTS / "obligation_names.json"
@@ -21,7 +21,7 @@ FAMILIES: Final = {"equivalence": equivalence}
 
 def _digest() -> str:
     """Hash the sources as text, because the names contain line numbers."""
-    modules = (hammer2_cluster.original.resolve, hammer2_spec.original.decision.resolve, equivalence)
+    modules = (hammer2_cluster.original.resolve, hammer2_spec.vote.resolve, equivalence)
     files = [Path(str(module.__file__)) for module in modules]
     return sha256(b"".join(file.read_bytes() for file in files)).hexdigest()
 

@@ -20,12 +20,15 @@ from typing import Any, Final, NamedTuple
 import z3
 
 from hammer2_cluster.original import resolve
-from hammer2_proofs.engines.smt.expressions import Names, Partial
-from hammer2_proofs.engines.smt.lift import Lifter, Refused, Stand, loops
-from hammer2_proofs.engines.smt.obligations import Obligation
-from hammer2_proofs.engines.smt.source import source_of
-from hammer2_proofs.engines.smt.stubs import has_shape, only_for
-from hammer2_proofs.engines.smt.values import (
+from hammer2_proofs.original.decision.any_length import Slots, SlotsLifter
+from hammer2_proofs.quorum.counting import implies
+from hammer2_proofs.quorum.inputs import any_configuration, any_quorum, any_verdict
+from hammer2_proofs.smt.expressions import Names, Partial
+from hammer2_proofs.smt.lift import Lifter, Refused, Stand, loops
+from hammer2_proofs.smt.obligations import Obligation
+from hammer2_proofs.smt.source import source_of
+from hammer2_proofs.smt.stubs import has_shape, only_for
+from hammer2_proofs.smt.values import (
     Bits,
     Number,
     Optional,
@@ -43,12 +46,9 @@ from hammer2_proofs.engines.smt.values import (
     number,
     optional,
 )
-from hammer2_proofs.original.decision.any_length import Slots, SlotsLifter
-from hammer2_proofs.original.decision.counting import implies
-from hammer2_proofs.original.decision.inputs import any_configuration, any_quorum, any_verdict
-from hammer2_spec.original.decision.configuration import ABSENT, Slot, Verdict
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, PfsType
+from hammer2_spec.vote.configuration import ABSENT, Slot, Verdict
 
 ACCESS_BITS: Final = [k for k in range(16) if (CLUSTER_RDOK | CLUSTER_WROK) >> k & 1]
 POSITION: Final = z3.Int("position")

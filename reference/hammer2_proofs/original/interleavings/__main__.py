@@ -8,6 +8,7 @@ from typing import Final
 
 import click
 
+from hammer2_proofs.common.pieces import NotPassed, results_of
 from hammer2_proofs.original.interleavings import coverage, repairs
 from hammer2_proofs.original.interleavings.cluster.absences import (
     BESIDE_A_READER,
@@ -43,7 +44,6 @@ from hammer2_proofs.original.interleavings.parts import (
     sample_and_rest,
 )
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 
 COMMAND: Final = "python -m hammer2_proofs.original.interleavings"

@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterable, Sequence
 from itertools import pairwise
 from typing import NamedTuple, cast
 
+from hammer2_models.transition_system import replaced
 from hammer2_proofs.original.interleavings.subject import Answer, Content, Merge, Reply, SoftWrite, Target
-from hammer2_spec.transition_system import replaced
 
 
 class Attempt(NamedTuple):

@@ -6,6 +6,7 @@ from enum import Enum
 from functools import partial
 from typing import Final, NamedTuple
 
+from hammer2_proofs.common.pieces import NotPassed, drawn_and_rest
 from hammer2_proofs.original.interleavings import coverage, repairs
 from hammer2_proofs.original.interleavings.cluster.absences import Coverage, absences_of
 from hammer2_proofs.original.interleavings.cluster.interface.filling import fillings
@@ -33,7 +34,6 @@ from hammer2_proofs.original.interleavings.fixed_point import compare_without_re
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_proofs.support.pieces import NotPassed, drawn_and_rest
 
 RUNS_OF_A_PIECE: Final = 100
 SWEEPS_OF_A_PIECE: Final = 8

@@ -6,7 +6,7 @@ from typing import Final, TypedDict
 from hammer2_proofs.original.interleavings.fixed_point import Counterexample, check_short_runs
 from hammer2_proofs.original.interleavings.model.values import World
 from hammer2_proofs.support.paths import RESULTS
-from hammer2_spec.original.semantics import REPAIRED, repairs_of
+from hammer2_spec.semantics import REPAIRED, repairs_of
 
 STORED: Final = RESULTS / "repair_traces.json"
 _SMALL: Final = World(clients=1, writes=1, faults=2)

@@ -19,13 +19,13 @@ from typing import NamedTuple
 
 import click
 
+from hammer2_proofs.common.pieces import NotPassed, results_of
 from hammer2_proofs.engines.mutation.runner import cpu_seconds
 from hammer2_proofs.original.operations import extras, sequences
 from hammer2_proofs.original.operations.programs import ATTACHING, PROGRAMS, UNDER_A_PARENT, WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, cases, search
-from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 
 MAX_BAD = 2
 SHARE = 4

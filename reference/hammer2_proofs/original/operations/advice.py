@@ -10,15 +10,15 @@ from functools import cache
 
 import click
 
-from hammer2_proofs.engines.smt.regressions import Undecided
+from hammer2_proofs.common.safe_repairs import Checker, Group, Planner, Switches
 from hammer2_proofs.original.decision import advice as of_resolve
 from hammer2_proofs.original.decision.matrix import with_repairs
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import cases
-from hammer2_proofs.support.safe_repairs import Checker, Group, Planner, Switches
+from hammer2_proofs.smt.regressions import Undecided
 from hammer2_proofs.support.status import ExitStatus
-from hammer2_spec.original.decision.advice import GROUPS, RESOLVE_GROUPS
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS, describe
+from hammer2_spec.semantics import RESOLVE_REPAIRS, describe
+from hammer2_spec.vote.advice import GROUPS, RESOLVE_GROUPS
 
 
 def broken_runs(groups: Sequence[Group]) -> Iterator[str]:

@@ -16,8 +16,8 @@ from hammer2_proofs.original.operations.chain_model import EDITED, Chooser, Node
 from hammer2_proofs.original.operations.client import KEYBITS
 from hammer2_proofs.original.operations.judge import Judge, is_cluster
 from hammer2_proofs.original.operations.reading import SCAN_LIMIT
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, ChainFlag, Delete, Insert, Lookup, OpFlag, Resolve
 
 FAILED: Final = "failed"

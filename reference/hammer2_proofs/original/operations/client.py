@@ -16,9 +16,9 @@ from hammer2_proofs.original.operations.chain_model import NEW_DIRECTORY
 from hammer2_proofs.original.operations.judge import Violation, Write
 from hammer2_proofs.original.operations.reading import Reader
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.effects.writing import error_of_a_refusal
-from hammer2_spec.original.quorum_rules import DECIDING_ALONE, are_enough
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.effects.writing import error_of_a_refusal
+from hammer2_spec.quorum_rules import DECIDING_ALONE, are_enough
 from hammer2_spec.vocabulary import (
     CLUSTER_WROK,
     INODE_BYTES,

@@ -18,9 +18,9 @@ from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses
 from hammer2_proofs.original.operations.judge import PERVASIVE
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.original.operations.search import Case, Counterexample, Coverage, World, cases, search
-from hammer2_spec.original.decision.configuration import Configuration
-from hammer2_spec.original.semantics import REPAIRED, all_but
+from hammer2_spec.semantics import REPAIRED, all_but
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, KEY_MAX, Lookup, PfsType, Resolve
+from hammer2_spec.vote.configuration import Configuration
 
 CACHES: Final = {
     "a current cache": (NodeSpec(PfsType.CACHE, tid=4, element_tid=5),),

@@ -15,10 +15,10 @@ from hammer2_cluster.original.membership import roster_of
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.runner import Runner
 from hammer2_cluster.runners import front_end
+from hammer2_models.votes.situation import Call, Member, Node, Situation
+from hammer2_models.votes.terms import is_counted, is_possible
+from hammer2_proofs.common.wrapping import Function, Wrap, wrapped
 from hammer2_proofs.original.operations.judge import Violation
-from hammer2_proofs.support.wrapping import Function, Wrap, wrapped
-from hammer2_spec.original.votes.situation import Call, Member, Node, Situation
-from hammer2_spec.original.votes.terms import is_counted, is_possible
 
 HYPOTHESES: Final = "The clusters of a call meet the hypotheses of the proof of the votes"
 _NO_CLUSTER: Final = Cluster(0)

@@ -31,15 +31,15 @@ from hammer2_proofs.original.operations.frame_rules import Frame
 from hammer2_proofs.original.operations.history import READS_THE_LAST_WRITE, History
 from hammer2_proofs.original.operations.mark_rules import MarkRules
 from hammer2_proofs.support.broken_rule import first_frames
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.decision.configuration import Verdict
-from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.effects.searches import asked_slots, deciding_focus, element_of, winning_slots
-from hammer2_spec.original.effects.writing import error_of_a_refusal
-from hammer2_spec.original.quorum_rules import DECIDING_ALONE
-from hammer2_spec.original.semantics import ACROSS_CALLS, Semantics, all_but, repairs_directories
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec import quorum_rules
+from hammer2_spec.effects.searches import asked_slots, deciding_focus, element_of, winning_slots
+from hammer2_spec.effects.writing import error_of_a_refusal
+from hammer2_spec.quorum_rules import DECIDING_ALONE
+from hammer2_spec.semantics import ACROSS_CALLS, Semantics, all_but, repairs_directories
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, CLUSTER_ZFLAGS, ClusterFlag, PfsType
+from hammer2_spec.vote.configuration import Verdict
+from hammer2_spec.vote.resolve import majority
 
 CONTRACTS: Final = "Every contract is kept"
 PERVASIVE: Final = ("counted_masters", "isolated_errors", "cleared_access")

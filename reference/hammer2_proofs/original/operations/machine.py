@@ -22,8 +22,8 @@ from hammer2_proofs.original.operations.judge import NullObserver, Observer
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.support.machines import Simplifications, StaleStepError
 from hammer2_proofs.support.shrinking import smaller_numbers
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original.semantics import Semantics, all_but
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec.semantics import Semantics, all_but
 from hammer2_spec.vocabulary import KEY_MAX, Lookup, Resolve
 
 KNOWN_TO_0_12: Final = 50

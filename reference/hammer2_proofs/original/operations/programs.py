@@ -12,7 +12,7 @@ from hammer2_proofs.original.operations.caller import Caller
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original import cluster_rules as rules
+from hammer2_spec import cluster_rules as rules
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Delete, Lookup, Modify, PfsType, Resolve
 
 AnyClient = Client | Caller

@@ -20,17 +20,17 @@ from hammer2_cluster.original import accessors, data, life_cycle, locking, looku
 from hammer2_cluster.original.objects import Chain, Cluster, Iocb
 from hammer2_proofs.original.operations.chain_model import EDITED
 from hammer2_proofs.original.operations.judge import Judge
-from hammer2_spec.original import cluster_rules as rules
-from hammer2_spec.original import quorum_rules
-from hammer2_spec.original.effects.data import sources
-from hammer2_spec.original.effects.parent import votes_on_the_directory
-from hammer2_spec.original.effects.searches import (
+from hammer2_spec import cluster_rules as rules
+from hammer2_spec import quorum_rules
+from hammer2_spec.effects.data import sources
+from hammer2_spec.effects.parent import votes_on_the_directory
+from hammer2_spec.effects.searches import (
     deciding_focus,
     element_of,
     scanning_slots,
     winning_slots,
 )
-from hammer2_spec.original.effects.writing import error_of_a_refusal
+from hammer2_spec.effects.writing import error_of_a_refusal
 from hammer2_spec.vocabulary import (
     CLUSTER_RDOK,
     CLUSTER_WROK,

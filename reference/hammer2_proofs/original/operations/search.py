@@ -13,7 +13,7 @@ from typing import NamedTuple
 from hammer2_proofs.original.operations.chain_model import QUESTIONS, Chooser, NodeSpec
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.support.broken_rule import note_crash
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 
 Program = Callable[[Client], None]
 

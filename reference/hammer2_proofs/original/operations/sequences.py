@@ -19,7 +19,7 @@ from hammer2_proofs.original.operations.chain_model import EDITED, QUESTIONS, Ch
 from hammer2_proofs.original.operations.client import KEYBITS, Client
 from hammer2_proofs.original.operations.programs import AnyClient, Program
 from hammer2_proofs.original.operations.search import Case, World
-from hammer2_spec.original.semantics import Semantics, repairs_directories
+from hammer2_spec.semantics import Semantics, repairs_directories
 from hammer2_spec.vocabulary import KEY_MAX, BrefType, Lookup, PfsType
 
 SCAN_IS_SERVED: Final = "A scan goes on while each of its searches can read the blocks of a majority"

@@ -24,7 +24,7 @@ from enum import Enum
 from typing import Final, cast
 
 from hammer2_spec import vocabulary
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 
 AnyFunction = ast.FunctionDef | ast.AsyncFunctionDef
 FUNCTIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef)

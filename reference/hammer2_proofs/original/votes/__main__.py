@@ -9,17 +9,17 @@ from typing import Final
 
 import click
 
-from hammer2_cluster.core.program import pasted, python, quoted
+from hammer2_models.votes.properties import PROPERTIES
+from hammer2_proofs.common.pieces import NotPassed, results_of
 from hammer2_proofs.engines.mutation.runner import cpu_seconds
-from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.original.votes.comparison import RUNS, first_failure
 from hammer2_proofs.original.votes.obligations import FAMILY, ONLY_TESTED, obligations
+from hammer2_proofs.smt.obligations import Status, discharge
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
+from hammer2_proofs.support.command_lines import pasted, python, quoted
 from hammer2_proofs.support.options import seed_option
-from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.votes.properties import PROPERTIES
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 MORE_RUNS: Final = 10

@@ -15,11 +15,17 @@ from typing import Any, Final, NamedTuple, cast
 import z3
 
 from hammer2_cluster.original import resolve, votes
-from hammer2_proofs.engines.smt.expressions import Here, Provided
-from hammer2_proofs.engines.smt.fragment import Finite, TermKey
-from hammer2_proofs.engines.smt.lift import Stand
-from hammer2_proofs.engines.smt.unbounded import Domain, Element, Subset, Table, UnboundedLifter, exists, for_all
-from hammer2_proofs.engines.smt.values import (
+from hammer2_models.votes import terms
+from hammer2_models.votes.situation import Roster
+from hammer2_proofs.original.votes import facts
+from hammer2_proofs.original.votes.inputs import BOOL, SLOT, any_roster, any_set
+from hammer2_proofs.quorum.counting import formula, implies
+from hammer2_proofs.quorum.inputs import any_verdict
+from hammer2_proofs.smt.expressions import Here, Provided
+from hammer2_proofs.smt.fragment import Finite, TermKey
+from hammer2_proofs.smt.lift import Stand
+from hammer2_proofs.smt.unbounded import Domain, Element, Subset, Table, UnboundedLifter, exists, for_all
+from hammer2_proofs.smt.values import (
     Bits,
     Members,
     Optional,
@@ -31,15 +37,9 @@ from hammer2_proofs.engines.smt.values import (
     disjunction,
     truth,
 )
-from hammer2_proofs.original.decision.counting import formula, implies
-from hammer2_proofs.original.decision.inputs import any_verdict
-from hammer2_proofs.original.votes import facts
-from hammer2_proofs.original.votes.inputs import BOOL, SLOT, any_roster, any_set
-from hammer2_spec.original.decision.configuration import Quorum
-from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.original.votes import terms
-from hammer2_spec.original.votes.situation import Roster
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import Quorum
 
 SET: Final = Domain("Set")
 _HAS: Final = z3.Function("has", SET.sort, SLOT.sort, BOOL)

@@ -13,11 +13,11 @@ from hammer2_cluster.original import membership, searches, snapshot, votes
 from hammer2_cluster.original.matching import Element
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.runners import front_end
+from hammer2_proofs.common.wrapping import Function, Wrap, wrapped
 from hammer2_proofs.original.votes import outlines, scripted
-from hammer2_proofs.support.wrapping import Function, Wrap, wrapped
-from hammer2_spec.original.decision.configuration import Slot
-from hammer2_spec.original.semantics import Semantics, describe
+from hammer2_spec.semantics import Semantics, describe
 from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.configuration import Slot
 
 _DECISIONS: Final = [
     (module, name)

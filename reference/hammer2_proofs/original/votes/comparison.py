@@ -5,6 +5,9 @@ from itertools import islice
 from random import Random
 from typing import NamedTuple
 
+from hammer2_models.votes.properties import OPERATIONS, PROPERTIES, the_focus_follows
+from hammer2_models.votes.situation import Call, Result, Roster, Situation
+from hammer2_models.votes.terms import is_counted, is_possible
 from hammer2_proofs.original.votes.arguments import Decision, first_difference, recorded_decisions
 from hammer2_proofs.original.votes.description import described, described_result
 from hammer2_proofs.original.votes.drawing import any_marks, situations
@@ -18,9 +21,6 @@ from hammer2_proofs.original.votes.marked_runs import (
 from hammer2_proofs.original.votes.outlines import OUTLINES
 from hammer2_proofs.original.votes.replay import Aftermath, Replay, observable
 from hammer2_proofs.support.shrinking import shrink
-from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES, the_focus_follows
-from hammer2_spec.original.votes.situation import Call, Result, Roster, Situation
-from hammer2_spec.original.votes.terms import is_counted, is_possible
 
 RUNS = 2_000
 OPERATION_OF = {call: name for name, calls in OPERATIONS.items() for call in calls}

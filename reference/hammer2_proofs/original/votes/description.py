@@ -4,12 +4,12 @@ from collections.abc import Callable, Collection
 from functools import partial
 from textwrap import indent
 
+from hammer2_models.votes.situation import Call, End, Member, Node, Result, Situation
+from hammer2_models.votes.terms import ACCESS, REPLICAS, SEARCHES, SOFT, WITH_TWO_CLUSTERS, access_through
 from hammer2_proofs.original.votes.replay import replay
 from hammer2_proofs.support.broken_rule import first_frames
-from hammer2_spec.original.decision.notation import format_flags, format_focus, format_nmasters, format_slot, type_name
-from hammer2_spec.original.votes.situation import Call, End, Member, Node, Result, Situation
-from hammer2_spec.original.votes.terms import ACCESS, REPLICAS, SEARCHES, SOFT, WITH_TWO_CLUSTERS, access_through
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, PfsType
+from hammer2_spec.vote.notation import format_flags, format_focus, format_nmasters, format_slot, type_name
 
 _READS = (Call.LOCK, Call.NARROW, *SEARCHES, Call.PARENT, Call.PARENT_OF_A_ROOT, Call.CACHE)
 _LOCKS = (Call.LOCK, Call.NARROW)

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator
 from random import Random
 from typing import Final
 
-from hammer2_spec.original.votes.situation import Call, Member, Node, Roster, Situation
-from hammer2_spec.original.votes.terms import (
+from hammer2_models.votes.situation import Call, Member, Node, Roster, Situation
+from hammer2_models.votes.terms import (
     ACCESS,
     ALONE,
     DECIDED,

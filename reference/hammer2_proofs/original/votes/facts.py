@@ -5,10 +5,8 @@ They are in the dialect, so the same text is assumed, proved, and run on a count
 
 from collections.abc import Hashable
 
-from hammer2_spec.original.decision.configuration import Outcome, Quorum, Slot, Verdict
-from hammer2_spec.original.decision.resolve import outranks
-from hammer2_spec.original.votes.situation import Roster
-from hammer2_spec.original.votes.terms import (
+from hammer2_models.votes.situation import Roster
+from hammer2_models.votes.terms import (
     ACCESS,
     ALONE,
     REPLICAS,
@@ -19,6 +17,8 @@ from hammer2_spec.original.votes.terms import (
     precedes,
 )
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import Outcome, Quorum, Slot, Verdict
+from hammer2_spec.vote.resolve import outranks
 
 # ---- votes.agreeing and terms.within_reach
 

@@ -6,10 +6,10 @@ from typing import Any, Final
 
 import z3
 
-from hammer2_proofs.engines.smt.unbounded import Domain, Subset, Table
-from hammer2_proofs.engines.smt.values import Bits, Members, Optional, Truth, Value
-from hammer2_proofs.original.decision.inputs import FLAG_BITS, within
-from hammer2_spec.original.votes.situation import Member, Node, Roster, Situation
+from hammer2_models.votes.situation import Member, Node, Roster, Situation
+from hammer2_proofs.quorum.inputs import FLAG_BITS, within
+from hammer2_proofs.smt.unbounded import Domain, Subset, Table
+from hammer2_proofs.smt.values import Bits, Members, Optional, Truth, Value
 from hammer2_spec.vocabulary import NMASTERS_MAX, TID_MAX
 
 SLOT: Final = Domain("Slot")

@@ -8,9 +8,9 @@ import z3
 from hammer2_cluster.original.resolve import choose, quorum, resolve, votes_for
 from hammer2_cluster.original.votes import agreeing
 from hammer2_cluster.original.votes import is_more_than_half as counts_more_than_half
-from hammer2_proofs.engines.smt.unbounded import Domain, Element
-from hammer2_proofs.engines.smt.values import Optional, Truth, Value
-from hammer2_proofs.original.decision.inputs import any_configuration, any_quorum, within
+from hammer2_models.votes import properties
+from hammer2_models.votes.situation import Roster
+from hammer2_models.votes.terms import is_more_than_half, within_reach
 from hammer2_proofs.original.votes.facts import (
     a_quorum_is_an_error_free_majority,
     a_winner_has_a_majority,
@@ -21,12 +21,12 @@ from hammer2_proofs.original.votes.facts import (
     the_focus_is_the_best_candidate,
 )
 from hammer2_proofs.original.votes.inputs import BOOL, INT, Field, any_set, any_slot, for_each_node
-from hammer2_spec.original.decision.configuration import Quorum, Slot
-from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.original.votes import properties
-from hammer2_spec.original.votes.situation import Roster
-from hammer2_spec.original.votes.terms import is_more_than_half, within_reach
+from hammer2_proofs.quorum.inputs import any_configuration, any_quorum, within
+from hammer2_proofs.smt.unbounded import Domain, Element
+from hammer2_proofs.smt.values import Optional, Truth, Value
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import Quorum, Slot
 
 _ANSWER: Final = Domain("Answer")
 """The callers' answers are of several types, so the lemma allows nothing but to compare them."""

@@ -6,13 +6,13 @@ The marks that it leaves are compared with those of ``mark_model``. Nothing here
 
 from hammer2_cluster.original import votes
 from hammer2_cluster.original.resolve import resolve
+from hammer2_models.votes.situation import Call, End, Member, Node, Result, Situation
+from hammer2_models.votes.terms import ALONE, REPLICAS, SEARCHES, SOFT, given_slots, is_asked, tid_of_the_focus
 from hammer2_proofs.original.votes import mark_model, outlines
 from hammer2_proofs.original.votes.outlines import STEPS, PendingWrite
-from hammer2_spec.original.decision.configuration import ABSENT, Slot
-from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.original.votes.situation import Call, End, Member, Node, Result, Situation
-from hammer2_spec.original.votes.terms import ALONE, REPLICAS, SEARCHES, SOFT, given_slots, is_asked, tid_of_the_focus
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import CLUSTER_RDOK, Error, PfsType
+from hammer2_spec.vote.configuration import ABSENT, Slot
 
 CREATIONS = (Call.CREATE, Call.ATTACH)
 MARKING = (Call.MODIFY, Call.MODSYNC, Call.RESIZE, Call.RENAME, Call.DELETE, *CREATIONS)

@@ -11,8 +11,18 @@ from functools import cache, partial
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.original import votes
-from hammer2_proofs.engines.smt.lift import Lifter, Refused
-from hammer2_proofs.engines.smt.obligations import (
+from hammer2_models.votes import properties
+from hammer2_models.votes.properties import OPERATIONS, PROPERTIES, Property
+from hammer2_models.votes.situation import End
+from hammer2_models.votes.terms import is_counted, is_possible
+from hammer2_proofs.original.votes import outlines
+from hammer2_proofs.original.votes.abstraction import COUNTS, ON_ONE_SLOT, OVERLAP, Abstraction
+from hammer2_proofs.original.votes.description import described, is_usual
+from hammer2_proofs.original.votes.inputs import any_roster, any_situation, domain, roster_domain
+from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
+from hammer2_proofs.original.votes.replay import AS_OUTLINED, replay
+from hammer2_proofs.smt.lift import Lifter, Refused
+from hammer2_proofs.smt.obligations import (
     MOSTLY_BOOLEAN,
     NotReproduced,
     Obligation,
@@ -23,20 +33,10 @@ from hammer2_proofs.engines.smt.obligations import (
     anything,
     discharge,
 )
-from hammer2_proofs.engines.smt.unbounded import UnboundedLifter
-from hammer2_proofs.engines.smt.values import Members, Truth, Undefined, Value, conjunction, contains, equal, truth
-from hammer2_proofs.original.votes import outlines
-from hammer2_proofs.original.votes.abstraction import COUNTS, ON_ONE_SLOT, OVERLAP, Abstraction
-from hammer2_proofs.original.votes.description import described, is_usual
-from hammer2_proofs.original.votes.inputs import any_roster, any_situation, domain, roster_domain
-from hammer2_proofs.original.votes.lemmas import LEMMAS, Lemma
-from hammer2_proofs.original.votes.replay import AS_OUTLINED, replay
+from hammer2_proofs.smt.unbounded import UnboundedLifter
+from hammer2_proofs.smt.values import Members, Truth, Undefined, Value, conjunction, contains, equal, truth
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.semantics import ACROSS_CALLS, Semantics, all_but
-from hammer2_spec.original.votes import properties
-from hammer2_spec.original.votes.properties import OPERATIONS, PROPERTIES, Property
-from hammer2_spec.original.votes.situation import End
-from hammer2_spec.original.votes.terms import is_counted, is_possible
+from hammer2_spec.semantics import ACROSS_CALLS, Semantics, all_but
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 FAMILY: Final = "operation-votes"

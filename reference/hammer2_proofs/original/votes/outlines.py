@@ -28,11 +28,9 @@ from hammer2_cluster.original.votes import (
     winners,
     write_error,
 )
-from hammer2_spec.original.decision.configuration import ABSENT, Slot, Verdict
-from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.original.votes import properties
-from hammer2_spec.original.votes.situation import Call, End, Member, Result, Roster, Situation
-from hammer2_spec.original.votes.terms import (
+from hammer2_models.votes import properties
+from hammer2_models.votes.situation import Call, End, Member, Result, Roster, Situation
+from hammer2_models.votes.terms import (
     ACCESS,
     given_slots,
     is_asked,
@@ -42,7 +40,9 @@ from hammer2_spec.original.votes.terms import (
     tid_of_the_focus,
     written_tids,
 )
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import CLUSTER_RDOK, CLUSTER_WROK, ChainFlag, ClusterFlag, Error, PfsType
+from hammer2_spec.vote.configuration import ABSENT, Slot, Verdict
 
 # ---- the clusters and the nodes
 

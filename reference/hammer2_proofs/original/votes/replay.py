@@ -11,12 +11,12 @@ from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.original import as_of, data, locking, lookups, modifying, snapshot, topology
 from hammer2_cluster.original.objects import Cluster
 from hammer2_cluster.original.sequential import Sequential
+from hammer2_models.votes.situation import Call, End, Member, Result, Situation
+from hammer2_models.votes.terms import ACCESS, SEARCHES
 from hammer2_proofs.original.votes.scripted import Chains, Client
-from hammer2_spec.original.decision.configuration import ABSENT
-from hammer2_spec.original.semantics import Semantics, all_but
-from hammer2_spec.original.votes.situation import Call, End, Member, Result, Situation
-from hammer2_spec.original.votes.terms import ACCESS, SEARCHES
+from hammer2_spec.semantics import Semantics, all_but
 from hammer2_spec.vocabulary import CLUSTER_WROK, INODE_BYTES, KEY_MAX, ChainFlag, PfsType
+from hammer2_spec.vote.configuration import ABSENT
 
 AS_OUTLINED: Final = all_but("modified_parents")
 """A situation has one step for each node, so that of an insertion begins after the ``modify`` of its parent."""

@@ -11,8 +11,8 @@ from hammer2_cluster.original.runner import Step
 from hammer2_cluster.runners.front_end import FrontEnd
 from hammer2_cluster.runners.node import Errand, Node
 from hammer2_cluster.runners.nodes import Gone, Nodes
-from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.original.votes.situation import Call, Situation
+from hammer2_models.votes.situation import Call, Situation
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import INODE_BYTES, MAXCLUSTER, BrefFlag, BrefType, ChainFlag, ClusterFlag, Error, PfsType
 
 

@@ -4,9 +4,9 @@ from functools import partial
 from typing import Final
 
 from hammer2_cluster.storage.device.faults import Operation
+from hammer2_proofs.common.aiming import Aim, Subject
 from hammer2_proofs.plain.disks.cluster import Cluster
 from hammer2_proofs.plain.disks.drives import MISHAPS_OF, Drive, Mishap
-from hammer2_proofs.support.aiming import Aim, Subject
 
 _THE_PORT: Final = Subject(("hammer2_plain.", "real_disks."))
 

@@ -6,12 +6,12 @@ from itertools import count, product
 from typing import Any, Final
 
 from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
+from hammer2_proofs.common.backend import BACKEND
 from hammer2_proofs.plain.disks.drives import Mishap
 from hammer2_proofs.plain.disks.machine import DisksMachine
 from hammer2_proofs.plain.disks.program import Program
 from hammer2_proofs.plain.sequences.checks import Check, draw_runs
 from hammer2_proofs.plain.sequences.program import Step, broken_by
-from hammer2_proofs.support.backend import BACKEND
 
 RUNS: Final = 25
 DEEP_PIECES: Final = 20

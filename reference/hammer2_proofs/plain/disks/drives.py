@@ -12,8 +12,8 @@ from hammer2_cluster.reference.disk import Disk
 from hammer2_cluster.storage.device.device import BusyError, ReadError, WriteError
 from hammer2_cluster.storage.device.faults import FOR_EVER, Fault, FaultyDevice, Kind, Operation
 from hammer2_cluster.storage.tree.layout import UNIT_BYTES, header_offset
+from hammer2_proofs.common.aiming import Sort
 from hammer2_proofs.plain.disks.example import real_disks
-from hammer2_proofs.support.aiming import Sort
 
 FLIPPED_BYTE: Final = 0xF8
 """In an inode, this byte is part of the file's size."""

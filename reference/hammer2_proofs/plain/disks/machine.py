@@ -7,12 +7,12 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from hammer2_cluster.storage.tree.layout import HEADER_COUNT, PROMISE_OFFSET, header_offset, leaf_offset, node_offset
+from hammer2_proofs.common.aiming import Aim
 from hammer2_proofs.plain.disks.aimed_mishaps import AimedMishaps
 from hammer2_proofs.plain.disks.drives import Mishap
 from hammer2_proofs.plain.disks.program import Program
 from hammer2_proofs.plain.disks.run import Run
 from hammer2_proofs.plain.sequences.program import Plan, Step
-from hammer2_proofs.support.aiming import Aim
 from hammer2_proofs.support.machines import Simplifications, own_exception
 from hammer2_proofs.support.shrinking import without_blocks
 

@@ -14,9 +14,9 @@ from hammer2_proofs.plain.disks.contents import Contents, files_in, newest_gener
 from hammer2_proofs.plain.disks.drives import Crash, Drive, Mishap
 from hammer2_proofs.plain.disks.example import real_disks
 from hammer2_proofs.plain.disks.model import Tree
-from hammer2_proofs.plain.sequences.media import EPOCH
 from hammer2_proofs.plain.sequences.program import Plan, without_the_contracts_of_the_vote
 from hammer2_proofs.support.cpu_timer import restart_cpu_limit
+from hammer2_proofs.theorem.media import EPOCH
 
 ON_PATHS: Final = ("get", "list", "mkdir", "put", "remove", "move")
 STORING: Final = ("flush", "heal", "resync", "restart", "cut_power")

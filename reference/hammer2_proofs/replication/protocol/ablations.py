@@ -4,7 +4,7 @@ The violations of the original design are recorded too. Without options, the sto
 seconds. --again explores everything and compares, in some minutes; --write stores the new results.
 
 Each result is a *row* of data/findings/protocol.jsonl, whose keys ``findings`` describes. ``DESCRIPTIONS`` in
-``hammer2_spec.replication.protocol.model`` explains each mechanism.
+``hammer2_models.replication.protocol.model`` explains each mechanism.
 """
 
 import json
@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 
 import click
 
+from hammer2_models.replication.protocol.state import UNLIMITED
 from hammer2_proofs.engines.explorer.progress import Stuck, check
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search
@@ -33,7 +34,6 @@ from hammer2_proofs.replication.protocol.findings import (
     model_of,
 )
 from hammer2_proofs.replication.protocol.models import MECHANISMS_OF, switches_of
-from hammer2_spec.replication.protocol.state import UNLIMITED
 
 
 @dataclass(frozen=True)

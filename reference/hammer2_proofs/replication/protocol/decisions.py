@@ -16,14 +16,14 @@ from typing import Final
 import click
 
 from hammer2_cluster.original import resolve as implemented
+from hammer2_models.replication.protocol import invariants, reading, writing
+from hammer2_models.replication.protocol.state import Node, Setup, State, majority, reached, usable
+from hammer2_models.transition_system import Model, name_in_words
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.replication.protocol.models import build
-from hammer2_spec.original.decision.configuration import Quorum, Slot, Verdict
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
-from hammer2_spec.replication.protocol import invariants, reading, writing
-from hammer2_spec.replication.protocol.state import Node, Setup, State, majority, reached, usable
-from hammer2_spec.transition_system import Model, name_in_words
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import ClusterFlag, Error, PfsType
+from hammer2_spec.vote.configuration import Quorum, Slot, Verdict
 
 Slots = tuple[Slot, ...]
 

@@ -18,14 +18,14 @@ from typing import Any, Final
 
 import click
 
-from hammer2_cluster.core.program import python
+from hammer2_models.replication import protocol
+from hammer2_models.replication.protocol.findings import PROTOCOL_FINDINGS
+from hammer2_models.transition_system import Model, name_in_words
+from hammer2_proofs.common.source_hash import source_hash
 from hammer2_proofs.replication.protocol.models import build
+from hammer2_proofs.support.command_lines import python
 from hammer2_proofs.support.paths import DATA
-from hammer2_proofs.support.source_hash import source_hash
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication import protocol
-from hammer2_spec.replication.protocol.findings import PROTOCOL_FINDINGS
-from hammer2_spec.transition_system import Model, name_in_words
 
 STORED: Final = DATA / "findings" / "protocol.jsonl"
 BROKEN, STUCK, HOLDS = "broken", "stuck", "holds"

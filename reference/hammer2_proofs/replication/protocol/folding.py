@@ -9,7 +9,7 @@ import ast
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from hammer2_spec.replication.protocol.state import ALTERNATIVES, MECHANISMS
+from hammer2_models.replication.protocol.state import ALTERNATIVES, MECHANISMS
 
 BOUNDS: Final = ("writes", "elections", "faults", "losses", "fault_epochs")
 LIMITS: Final = ("EPOCHS", "SEQUENCES", "UNLIMITED")

@@ -14,13 +14,13 @@ from typing import Any, Final, NamedTuple
 
 import z3
 
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import NotReproduced, Obligation, Read, Wanted
-from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, conjunction, disjunction, negation
-from hammer2_spec.replication.protocol import invariants, model
-from hammer2_spec.replication.protocol.inductive import CONSEQUENCES, INDUCTIVE
-from hammer2_spec.replication.protocol.state import UNLIMITED, Client, Node, Phase, Setup, Soft, State, Sync
-from hammer2_spec.transition_system import Action, StepInvariant, name_in_words
+from hammer2_models.replication.protocol import invariants, model
+from hammer2_models.replication.protocol.inductive import CONSEQUENCES, INDUCTIVE
+from hammer2_models.replication.protocol.state import UNLIMITED, Client, Node, Phase, Setup, Soft, State, Sync
+from hammer2_models.transition_system import Action, StepInvariant, name_in_words
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import NotReproduced, Obligation, Read, Wanted
+from hammer2_proofs.smt.values import Bits, Optional, Truth, conjunction, disjunction, negation
 
 MASTERS: Final = 3
 NODES: Final = 3
@@ -68,7 +68,7 @@ PROVED_BY_SURVIVAL: Final = (
     invariants.hard_reads_return_all_acknowledged_writes,
     invariants.acknowledged_versions_are_nested,
 )
-"""These follow from the theorem of ``hammer2_spec.replication.survival`` and its link to the protocol."""
+"""These follow from the theorem of ``hammer2_models.replication.survival`` and its link to the protocol."""
 ONLY_EXPLORED: Final = (
     *(name_in_words(predicate) for predicate in CHECKED if predicate not in (*PROVED, *PROVED_BY_SURVIVAL)),
     "progress",

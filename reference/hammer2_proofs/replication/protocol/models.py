@@ -10,17 +10,17 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from hammer2_models.replication.protocol.findings import ORIGINAL_MECHANISMS
+from hammer2_models.replication.protocol.model import ALTERNATIVE_DESCRIPTIONS, DESCRIPTIONS, protocol
+from hammer2_models.replication.protocol.state import ALTERNATIVES, MECHANISMS, UNLIMITED, Setup
+from hammer2_models.replication.protocol.tree import MECHANISMS as TREE_MECHANISMS
+from hammer2_models.replication.protocol.tree import TreeSetup
+from hammer2_models.replication.protocol.tree_model import DESCRIPTIONS as TREE_DESCRIPTIONS
+from hammer2_models.replication.protocol.tree_model import FIRST_LEAF, PARENTS, tree_model
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer import calibration
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication.protocol.findings import ORIGINAL_MECHANISMS
-from hammer2_spec.replication.protocol.model import ALTERNATIVE_DESCRIPTIONS, DESCRIPTIONS, protocol
-from hammer2_spec.replication.protocol.state import ALTERNATIVES, MECHANISMS, UNLIMITED, Setup
-from hammer2_spec.replication.protocol.tree import MECHANISMS as TREE_MECHANISMS
-from hammer2_spec.replication.protocol.tree import TreeSetup
-from hammer2_spec.replication.protocol.tree_model import DESCRIPTIONS as TREE_DESCRIPTIONS
-from hammer2_spec.replication.protocol.tree_model import FIRST_LEAF, PARENTS, tree_model
 from hammer2_spec.switches import chosen
-from hammer2_spec.transition_system import Model
 
 WITHOUT = "without-"
 """The prefix of a switch that disables a mechanism."""

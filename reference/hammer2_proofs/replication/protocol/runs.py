@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from hammer2_spec.replication.protocol.state import UNLIMITED
+from hammer2_models.replication.protocol.state import UNLIMITED
 
 
 @dataclass(frozen=True)

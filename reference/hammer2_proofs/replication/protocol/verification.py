@@ -4,7 +4,7 @@ Each run must match its recorded counts. A difference means a bug in the explore
 --write records.
 
 The *calibration model* tests the explorer itself: other model checkers confirm its state counts. The model "tree" is
-resynchronization below the root. ``hammer2_spec.replication.protocol.state.Setup`` explains the bounds.
+resynchronization below the root. ``hammer2_models.replication.protocol.state.Setup`` explains the bounds.
 """
 
 import json
@@ -18,6 +18,8 @@ from typing import Any
 
 import click
 
+from hammer2_models.replication.protocol.state import UNLIMITED
+from hammer2_models.transition_system import name_in_words
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.report import as_object, traces
 from hammer2_proofs.engines.explorer.search import MEBIBYTE, search
@@ -27,8 +29,6 @@ from hammer2_proofs.support.options import report_option
 from hammer2_proofs.support.paths import RESULTS
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication.protocol.state import UNLIMITED
-from hammer2_spec.transition_system import name_in_words
 
 HOLDS, REFUTED, UNDECIDED = ExitStatus.AGREE, ExitStatus.DIFFER, ExitStatus.UNDECIDED
 MEMORY = 4 * 1024 * MEBIBYTE

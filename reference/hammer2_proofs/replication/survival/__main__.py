@@ -14,21 +14,21 @@ from functools import partial
 
 import click
 
-from hammer2_cluster.core.program import pasted
+from hammer2_models.replication import survival as abstract
+from hammer2_models.replication.protocol.model import ABORT
 from hammer2_proofs.engines.mutation.runner import print_result
-from hammer2_proofs.engines.smt import obligations as smt
-from hammer2_proofs.engines.smt.regressions import Undecided
 from hammer2_proofs.replication.survival import ablations, choice, conformance, copies, eviction, headers, link
 from hammer2_proofs.replication.survival.induction import Goal, Induction
 from hammer2_proofs.replication.survival.invariants import INVARIANTS
 from hammer2_proofs.replication.survival.machine import Machine
 from hammer2_proofs.replication.survival.masters import Bounds, Exploration
 from hammer2_proofs.replication.survival.shapes import CLIENTS, LOSSES, SLAVES, WRITES
+from hammer2_proofs.smt import obligations as smt
+from hammer2_proofs.smt.regressions import Undecided
+from hammer2_proofs.support.command_lines import pasted
 from hammer2_proofs.support.progress import Update, progress_display
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication import survival as abstract
-from hammer2_spec.replication.protocol.model import ABORT
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 TIMEOUT = 60.0

@@ -9,10 +9,10 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from hammer2_models.replication import survival as abstract
+from hammer2_models.replication.survival import Tid
 from hammer2_proofs.engines.mutation.injection import Bug, Edit, read_bugs
-from hammer2_proofs.engines.smt.source import source_of
-from hammer2_spec.replication import survival as abstract
-from hammer2_spec.replication.survival import Tid
+from hammer2_proofs.smt.source import source_of
 
 Function = Callable[..., Any]
 

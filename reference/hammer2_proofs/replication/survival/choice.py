@@ -1,4 +1,4 @@
-"""The proof of ``hammer2_spec.replication.recovery``: which version a session adopts, and which is read without one.
+"""The proof of ``hammer2_models.replication.recovery``: which version a session adopts, and which is read without one.
 
 The assumptions and claims are in ``recovery_model``. They are lifted from source together with the rule that they call.
 They are about single situations, so the proof needs no induction. CPython confirms each counterexample.
@@ -8,14 +8,14 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import Any, cast
 
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read
-from hammer2_proofs.engines.smt.values import conjunction, disjunction, equal, negation
+from hammer2_models.replication import recovery_model as model
+from hammer2_models.replication.recovery import Master
 from hammer2_proofs.replication.survival.machine import in_words
 from hammer2_proofs.replication.survival.shapes import any_like
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read
+from hammer2_proofs.smt.values import conjunction, disjunction, equal, negation
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication import recovery_model as model
-from hammer2_spec.replication.recovery import Master
 
 Condition = Callable[..., bool]
 

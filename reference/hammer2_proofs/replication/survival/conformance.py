@@ -29,12 +29,12 @@ from hammer2_cluster.storage.tree.volume_header import BadVolumeError, generatio
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_models.replication import mounting_model, snapshots
+from hammer2_models.replication.mounting import INVALID, NONE, Slots, must_write, settling_order
+from hammer2_models.replication.mounting_model import Disk, Phase
 from hammer2_proofs.replication.survival import headers
 from hammer2_proofs.replication.survival.machine import shown_step
 from hammer2_proofs.replication.survival.masters import Bounds, Exploration
-from hammer2_spec.replication import mounting_model, snapshots
-from hammer2_spec.replication.mounting import INVALID, NONE, Slots, must_write, settling_order
-from hammer2_spec.replication.mounting_model import Disk, Phase
 from hammer2_spec.vocabulary import PfsType
 
 MASTERS, SLAVES = 3, 2

@@ -1,4 +1,4 @@
-"""The proof of ``hammer2_spec.replication.snapshots``: its inductive invariants, written in the dialect.
+"""The proof of ``hammer2_models.replication.snapshots``: its inductive invariants, written in the dialect.
 
 A master *keeps* a snapshot if it has a copy, or has lost one with its disk and cannot be filled without taking a turn.
 A master stops keeping it only after counting a majority of others that do.
@@ -7,8 +7,8 @@ A full node may drop its copy of a snapshot, or *do without* it. Only the node w
 two nodes could each rely on the other's copy.
 """
 
+from hammer2_models.replication.snapshots import ACTIONS, THEOREM, Node, State
 from hammer2_proofs.replication.survival.machine import Machine
-from hammer2_spec.replication.snapshots import ACTIONS, THEOREM, Node, State
 
 
 def _keeps(node: Node) -> bool:

@@ -1,4 +1,4 @@
-"""The proof of ``hammer2_spec.replication.participation``.
+"""The proof of ``hammer2_models.replication.participation``.
 
 That rule says when a write may go on without a slow node. The theorem says that a majority remains, that this majority
 is not behind the node, and that one slow node holds up no write. It is about single states, so it needs no induction.
@@ -11,14 +11,14 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from hammer2_proofs.engines.smt import unbounded
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import Obligation, Read
-from hammer2_proofs.engines.smt.values import conjunction, disjunction, equal, negation
+from hammer2_models.replication.participation import THEOREM, Member
+from hammer2_models.transition_system import replaced
 from hammer2_proofs.replication.survival.machine import in_words
 from hammer2_proofs.replication.survival.shapes import any_like
-from hammer2_spec.replication.participation import THEOREM, Member
-from hammer2_spec.transition_system import replaced
+from hammer2_proofs.smt import unbounded
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Obligation, Read
+from hammer2_proofs.smt.values import conjunction, disjunction, equal, negation
 
 
 def obligations(nodes: int) -> Iterator[Obligation]:

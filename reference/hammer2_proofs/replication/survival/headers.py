@@ -1,4 +1,4 @@
-"""The proof of ``hammer2_spec.replication.mounting_model``: its inductive invariants, written in the dialect.
+"""The proof of ``hammer2_models.replication.mounting_model``: its inductive invariants, written in the dialect.
 
 Let v be the generation of the last vote. Its two slots keep it until they go bad, and the other two hold v - 1 or
 v + 1. So a mount that is not in doubt sees v, or sees v + 1 and no older generation to fall back to.
@@ -11,8 +11,7 @@ rewriting slots. The theorem says that no mount offers a generation below one wi
 from itertools import product
 from typing import Final
 
-from hammer2_proofs.replication.survival.machine import Machine
-from hammer2_spec.replication.mounting import (
+from hammer2_models.replication.mounting import (
     INVALID,
     UNREADABLE,
     Slots,
@@ -25,7 +24,8 @@ from hammer2_spec.replication.mounting import (
     settled_content,
     settling_order,
 )
-from hammer2_spec.replication.mounting_model import ACTIONS, THEOREM, Disk, Phase
+from hammer2_models.replication.mounting_model import ACTIONS, THEOREM, Disk, Phase
+from hammer2_proofs.replication.survival.machine import Machine
 
 
 def _surround(slots: Slots, v: int) -> bool:

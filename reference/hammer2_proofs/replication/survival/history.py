@@ -7,8 +7,8 @@ and the action's arguments, and returns the next history. The other actions leav
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from hammer2_spec.replication.survival import EMPTY, ClientId, Epoch, MasterId, Phase, State, Tid, Write, voters
-from hammer2_spec.transition_system import replaced
+from hammer2_models.replication.survival import EMPTY, ClientId, Epoch, MasterId, Phase, State, Tid, Write, voters
+from hammer2_models.transition_system import replaced
 
 
 class MasterHistory(NamedTuple):

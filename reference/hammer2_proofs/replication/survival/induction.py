@@ -10,11 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
-from hammer2_proofs.engines.smt import values
-from hammer2_proofs.engines.smt.obligations import SOLVERS, Obligation, find_model
-from hammer2_proofs.engines.smt.regressions import Undecided
-from hammer2_proofs.engines.smt.unbounded import Element, Subset, for_all
-from hammer2_proofs.engines.smt.values import Truth, disjunction, negation
+from hammer2_models.replication.survival import ACTIONS, THEOREM, State
 from hammer2_proofs.replication.survival import history, logic
 from hammer2_proofs.replication.survival.history import History
 from hammer2_proofs.replication.survival.invariants import (
@@ -28,7 +24,11 @@ from hammer2_proofs.replication.survival.invariants import (
 from hammer2_proofs.replication.survival.logic import CLIENT, MAJORITY, MASTER, TID, parameters, symbolic
 from hammer2_proofs.replication.survival.small import Reader, Small, described
 from hammer2_proofs.replication.survival.support import SUPPORT
-from hammer2_spec.replication.survival import ACTIONS, THEOREM, State
+from hammer2_proofs.smt import values
+from hammer2_proofs.smt.obligations import SOLVERS, Obligation, find_model
+from hammer2_proofs.smt.regressions import Undecided
+from hammer2_proofs.smt.unbounded import Element, Subset, for_all
+from hammer2_proofs.smt.values import Truth, disjunction, negation
 
 CONSEQUENCES: Final = (*THEOREM, committed_versions_form_a_chain, equal_tids_have_equal_writes, *ASSUMED_BY_RECOVERY)
 Function = Callable[..., Any]

@@ -1,4 +1,4 @@
-"""The inductive invariants of ``hammer2_spec.replication.survival``. Each holds for all values of its parameters.
+"""The inductive invariants of ``hammer2_models.replication.survival``. Each holds for all values of its parameters.
 
 The argument is that of Paxos. The winner of an epoch abandons the tids above the version that it adopts. Its voters
 never store those, so none is committed, and every other version is contained in all later ones.
@@ -14,8 +14,7 @@ with its promise. A tid is *passed* once it, or a later one of its epoch, was pr
 
 from collections.abc import Callable
 
-from hammer2_proofs.replication.survival.history import History
-from hammer2_spec.replication.survival import (
+from hammer2_models.replication.survival import (
     EMPTY,
     Client,
     ClientId,
@@ -29,6 +28,7 @@ from hammer2_spec.replication.survival import (
     is_majority,
     voters,
 )
+from hammer2_proofs.replication.survival.history import History
 
 
 def _is_proposed(h: History, version: Version) -> bool:

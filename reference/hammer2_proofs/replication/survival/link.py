@@ -3,7 +3,7 @@
 For each action of the store's ``Control``, ``_plan`` names the abstract steps that it stands for. z3 proves that in
 related states (see ``relation``) these steps are enabled and lead to related states. The initial states are related
 too, so by induction every run of the store has an abstract run, and the theorems of
-``hammer2_spec.replication.survival`` carry over. The plan need not be trusted: a wrong one can only make the proof
+``hammer2_models.replication.survival`` carry over. The plan need not be trusted: a wrong one can only make the proof
 fail.
 
 As in the specification, ``m`` is the setup, ``s`` a state, ``c`` a client, and ``i`` or ``n`` a node. Public names and
@@ -19,10 +19,21 @@ from typing import Any, Final, NamedTuple
 import z3
 
 from hammer2_cluster.replication.state.control import STEPS, Control
-from hammer2_proofs.engines.smt import unbounded, values
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read
-from hammer2_proofs.engines.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation
+from hammer2_models.replication import survival as abstract
+from hammer2_models.replication.protocol import model
+from hammer2_models.replication.protocol.reading import has_new_write, quorum_answers
+from hammer2_models.replication.protocol.state import (
+    Client,
+    Node,
+    Phase,
+    Setup,
+    State,
+    epoch_of,
+    holds_reply,
+    losses_so_far,
+    sequence_of,
+)
+from hammer2_models.transition_system import Action, replaced
 from hammer2_proofs.replication.survival.invariants import equal_tids_have_equal_writes
 from hammer2_proofs.replication.survival.mismatch import described, differences
 from hammer2_proofs.replication.survival.relation import RELATION, writes_in
@@ -38,22 +49,11 @@ from hammer2_proofs.replication.survival.shapes import (
     plain,
     record_at,
 )
+from hammer2_proofs.smt import unbounded, values
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read
+from hammer2_proofs.smt.values import Bits, Truth, choose, conjunction, disjunction, equal, negation
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication import survival as abstract
-from hammer2_spec.replication.protocol import model
-from hammer2_spec.replication.protocol.reading import has_new_write, quorum_answers
-from hammer2_spec.replication.protocol.state import (
-    Client,
-    Node,
-    Phase,
-    Setup,
-    State,
-    epoch_of,
-    holds_reply,
-    losses_so_far,
-    sequence_of,
-)
-from hammer2_spec.transition_system import Action, replaced
 
 ACTIONS: Final = {action.name: action for action in model.STORE_ACTIONS if STEPS.get(action.name) is action.step}
 READS: Final = {"Read": has_new_write, "ReadAgain": quorum_answers}

@@ -11,12 +11,12 @@ from typing import Any, Final, get_args, get_origin, get_type_hints
 
 import z3
 
-from hammer2_proofs.engines.smt import unbounded, values
-from hammer2_proofs.engines.smt.unbounded import Domain, Element, Subset, Table, UnboundedLifter, exists, for_all
-from hammer2_proofs.engines.smt.values import Bits, Truth, Unliftable, Value, conjunction
+from hammer2_models.replication import survival as abstract
+from hammer2_models.transition_system import replaced
 from hammer2_proofs.replication.survival.history import ClientHistory, MasterHistory
-from hammer2_spec.replication import survival as abstract
-from hammer2_spec.transition_system import replaced
+from hammer2_proofs.smt import unbounded, values
+from hammer2_proofs.smt.unbounded import Domain, Element, Subset, Table, UnboundedLifter, exists, for_all
+from hammer2_proofs.smt.values import Bits, Truth, Unliftable, Value, conjunction
 
 MASTER, CLIENT, WRITE, MAJORITY = Domain("Master"), Domain("Client"), Domain("Write"), Domain("Majority")
 EPOCH: Final = Domain("Epoch", abstract.EMPTY.tid.epoch)

@@ -14,13 +14,13 @@ from typing import Any, NamedTuple
 
 import z3
 
-from hammer2_proofs.engines.smt import unbounded, values
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import Obligation, Read
-from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, equal, negation
+from hammer2_models.transition_system import replaced
+from hammer2_proofs.common.breadth_first import breadth_first
 from hammer2_proofs.replication.survival.shapes import any_like
-from hammer2_proofs.support.breadth_first import breadth_first
-from hammer2_spec.transition_system import replaced
+from hammer2_proofs.smt import unbounded, values
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Obligation, Read
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction, equal, negation
 
 Function = Callable[..., Any]
 Step = tuple[Function, Mapping[str, Any]]

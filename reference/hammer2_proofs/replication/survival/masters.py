@@ -8,13 +8,13 @@ from collections.abc import Iterator
 from functools import cache
 from typing import Final, NamedTuple
 
+from hammer2_models.replication import mounting_model as model
+from hammer2_models.replication.mounting import INVALID, NONE, is_confirmed, previous
+from hammer2_models.replication.mounting_model import Disk, Phase
+from hammer2_proofs.common.breadth_first import breadth_first
 from hammer2_proofs.replication.survival.headers import MACHINE, shown
 from hammer2_proofs.replication.survival.machine import Step, shown_step
-from hammer2_proofs.support.breadth_first import breadth_first
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication import mounting_model as model
-from hammer2_spec.replication.mounting import INVALID, NONE, is_confirmed, previous
-from hammer2_spec.replication.mounting_model import Disk, Phase
 
 LOST: Final = (INVALID,) * 4
 Disks = tuple[Disk, ...]

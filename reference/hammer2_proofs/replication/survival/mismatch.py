@@ -1,4 +1,4 @@
-"""Describe a state of ``hammer2_spec.replication.protocol``, and the fields in which its abstract counterpart differs.
+"""Describe a state of ``hammer2_models.replication.protocol``, and the fields in which its abstract form differs.
 
 This only explains a failed refinement proof; ``relation`` defines when two states correspond. Throughout, ``m`` is the
 setup, ``s`` the state of the detailed protocol, and ``p`` that of the abstract one. The
@@ -7,10 +7,8 @@ detailed state packs tids and sets of writes into integers, so they are unpacked
 
 from collections.abc import Iterator, Sequence
 
-from hammer2_proofs.replication.survival.notation import shown
-from hammer2_proofs.replication.survival.relation import writes_in
-from hammer2_spec.replication import survival as abstract
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication import survival as abstract
+from hammer2_models.replication.protocol.state import (
     Client,
     Node,
     Phase,
@@ -24,6 +22,8 @@ from hammer2_spec.replication.protocol.state import (
     sequence_of,
     syncing,
 )
+from hammer2_proofs.replication.survival.notation import shown
+from hammer2_proofs.replication.survival.relation import writes_in
 
 
 def _tid(tid: int) -> abstract.Tid:

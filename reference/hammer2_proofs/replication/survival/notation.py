@@ -1,6 +1,6 @@
 """The values of the abstract protocol, as messages show them."""
 
-from hammer2_spec.replication.survival import Tid, Version
+from hammer2_models.replication.survival import Tid, Version
 
 
 def shown(x: object) -> str:

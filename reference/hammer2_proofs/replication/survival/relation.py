@@ -7,9 +7,9 @@ The refinement proof shows that each action keeps ``RELATION``. ``m`` and ``s`` 
 protocol, and ``p`` is the abstract state. A *record* is the write that admits a replacement disk.
 """
 
-from hammer2_spec.replication import survival as abstract
-from hammer2_spec.replication.protocol.inductive import in_session
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication import survival as abstract
+from hammer2_models.replication.protocol.inductive import in_session
+from hammer2_models.replication.protocol.state import (
     SEQUENCES,
     Client,
     Node,

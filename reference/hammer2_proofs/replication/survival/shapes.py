@@ -8,10 +8,10 @@ from typing import Any
 
 import z3
 
-from hammer2_proofs.engines.smt import values
-from hammer2_proofs.engines.smt.values import Bits, Members, Truth, choose, disjunction, equal, negation
-from hammer2_spec.replication import survival as abstract
-from hammer2_spec.replication.protocol.state import Phase, Sync
+from hammer2_models.replication import survival as abstract
+from hammer2_models.replication.protocol.state import Phase, Sync
+from hammer2_proofs.smt import values
+from hammer2_proofs.smt.values import Bits, Members, Truth, choose, disjunction, equal, negation
 
 SLAVES, CLIENTS, WRITES, LOSSES = 2, 2, 2, 3
 """The proof's sizes, besides the masters. Tids, epochs and writes that are not told apart are unlimited."""

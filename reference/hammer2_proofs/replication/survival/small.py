@@ -11,14 +11,14 @@ from typing import Any, Final
 
 import z3
 
-from hammer2_proofs.engines.smt.fragment import Finite
-from hammer2_proofs.engines.smt.obligations import NotReproduced
-from hammer2_proofs.engines.smt.unbounded import Domain, Element, Subset, Table
-from hammer2_proofs.engines.smt.values import Members, Truth, concrete, concrete_truth, conjunction, rebuilt, same_truth
+from hammer2_models.replication.survival import Client, Master, Phase, State, Tid
 from hammer2_proofs.replication.survival.logic import CLIENT, EPOCH, MAJORITY, MASTER, TID, WRITE, epoch_of, members
 from hammer2_proofs.replication.survival.notation import shown
+from hammer2_proofs.smt.fragment import Finite
+from hammer2_proofs.smt.obligations import NotReproduced
+from hammer2_proofs.smt.unbounded import Domain, Element, Subset, Table
+from hammer2_proofs.smt.values import Members, Truth, concrete, concrete_truth, conjunction, rebuilt, same_truth
 from hammer2_proofs.support.words import counted
-from hammer2_spec.replication.survival import Client, Master, Phase, State, Tid
 
 Model = Callable[[z3.ExprRef], z3.ExprRef]
 MASTERS: Final = 3

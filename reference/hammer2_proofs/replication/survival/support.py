@@ -6,8 +6,8 @@ With all of them z3 is over ten times slower. A missing entry makes the proof fa
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from hammer2_models.replication import survival as abstract
 from hammer2_proofs.replication.survival import invariants as it
-from hammer2_spec.replication import survival as abstract
 
 SUPPORT: Final[Mapping[Callable[..., bool], tuple[Callable[..., bool], ...]]] = {
     it.masters_hold_proposed_versions: (

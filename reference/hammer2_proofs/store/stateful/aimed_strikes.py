@@ -7,10 +7,10 @@ from typing import Final
 from unittest.mock import patch
 
 from hammer2_cluster.storage.device.queued import QueuedDevice
+from hammer2_proofs.common.aiming import Aim, Sort, Subject
 from hammer2_proofs.store.stateful.scenarios import Step
 from hammer2_proofs.store.stateful.simulator.points import READS, Point
 from hammer2_proofs.store.stateful.system import System
-from hammer2_proofs.support.aiming import Aim, Sort, Subject
 
 CALLS: Final = frozenset(
     {"change", "start", "write", "rename", "read", "look", "download", "idle", "restart"}

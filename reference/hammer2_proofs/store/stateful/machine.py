@@ -13,6 +13,7 @@ from typing import Any, Final
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule
 
+from hammer2_proofs.common.aiming import Aim
 from hammer2_proofs.store.stateful import scenarios
 from hammer2_proofs.store.stateful.aimed_strikes import CALLS, aimed_strikes
 from hammer2_proofs.store.stateful.programs import SCENARIOS_PER_PROGRAM, Program
@@ -20,7 +21,6 @@ from hammer2_proofs.store.stateful.scenarios import Choose, Scenario, Setup, Ste
 from hammer2_proofs.store.stateful.simulator.thresholds import as_saved
 from hammer2_proofs.store.stateful.simulator.world import World
 from hammer2_proofs.store.stateful.system import System
-from hammer2_proofs.support.aiming import Aim
 from hammer2_proofs.support.cpu_timer import check_cpu_limit, restart_cpu_limit
 from hammer2_proofs.support.machines import MachineThatMustRun, own_exception
 

@@ -8,7 +8,7 @@
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from hammer2_proofs.support.promises import Promise
+from hammer2_proofs.common.promises import Promise
 from hammer2_spec.vocabulary import INODE_BYTES
 
 Contents = dict[tuple[str, str], bytes]

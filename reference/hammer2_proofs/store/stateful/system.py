@@ -14,6 +14,7 @@ from hammer2_cluster.core import timing
 from hammer2_cluster.replication.errors import ClusterError
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.maintenance.repair import NodeReport
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.rules.faults import fault
 from hammer2_proofs.store.stateful.rules.inspection import Inspection
 from hammer2_proofs.store.stateful.rules.outages import Outages
@@ -24,7 +25,6 @@ from hammer2_proofs.store.stateful.simulator.contents import SIZE
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_proofs.store.stateful.simulator.world import Call
-from hammer2_proofs.support.promises import require
 
 
 class System(Inspection, Traffic, Outages, SoftCalls, Rollbacks):

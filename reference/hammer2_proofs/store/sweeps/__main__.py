@@ -6,12 +6,12 @@ from random import Random
 
 import click
 
+from hammer2_proofs.common.pieces import NotPassed, results_of
 from hammer2_proofs.original.interleavings.cluster.striking import Strike
 from hammer2_proofs.original.interleavings.cluster.sweeps import programs as of_the_reference
 from hammer2_proofs.original.interleavings.cluster.sweeps.sweep import Sweep, sweeps_of
 from hammer2_proofs.store.sweeps import programs
 from hammer2_proofs.support.options import DEFAULT_SEED, seed_option
-from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 
 

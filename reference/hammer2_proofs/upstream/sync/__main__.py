@@ -1,6 +1,6 @@
 """The verification steps for the resynchronization thread. Each must reproduce its part of the property table.
 
-The steps run the Python model of upstream's thread. The *property table* in ``hammer2_spec.upstream.sync.findings``
+The steps run the Python model of upstream's thread. The *property table* in ``hammer2_models.upstream.sync.findings``
 says which properties are refuted upstream, with the vote repaired, and with all repairs. The *three patches* are the
 groups of repairs, ``GROUPS``, that must make no input worse when they are applied in order.
 """
@@ -14,6 +14,8 @@ from typing import Final, NoReturn
 
 import click
 
+from hammer2_models.upstream.sync.findings import GROUPS, REMAINING, THREE_PATCHES, VOTE, property_table, repairs_of
+from hammer2_models.upstream.sync.repairs import REPAIRED, UPSTREAM, describe
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -22,8 +24,6 @@ from hammer2_proofs.upstream.sync.evaluation import violates
 from hammer2_proofs.upstream.sync.exploration import BOUNDS, DEEP_BOUNDS, MOUNTED, SMALL_BOUNDS, explore
 from hammer2_proofs.upstream.sync.random_cases import numbered_case
 from hammer2_proofs.upstream.sync.shrinking import shrink
-from hammer2_spec.upstream.sync.findings import GROUPS, REMAINING, THREE_PATCHES, VOTE, property_table, repairs_of
-from hammer2_spec.upstream.sync.repairs import REPAIRED, UPSTREAM, describe
 
 SAMPLES: Final = 3000
 """The number of random cases among which a further step must make none worse."""

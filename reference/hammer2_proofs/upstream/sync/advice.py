@@ -11,15 +11,15 @@ The subject is upstream's resynchronization thread. A *step* is a group of repai
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from hammer2_proofs.support.safe_repairs import Checker, Group, NoSafePlan, Planner, Switches
+from hammer2_models.upstream.sync.assumptions import assumed
+from hammer2_models.upstream.sync.findings import GROUPS, GUARANTEED, PATCHES, findings_of, repairs_of
+from hammer2_models.upstream.sync.properties import BY_NAME, the_thread_never_panics
+from hammer2_models.upstream.sync.repairs import REPAIRED, UPSTREAM
+from hammer2_models.upstream.sync.runs import Case
+from hammer2_proofs.common.safe_repairs import Checker, Group, NoSafePlan, Planner, Switches
 from hammer2_proofs.upstream.sync.evaluation import both_histories, violated, violated_in
 from hammer2_proofs.upstream.sync.exploration import runs
 from hammer2_proofs.upstream.sync.worlds import Bounds
-from hammer2_spec.upstream.sync.assumptions import assumed
-from hammer2_spec.upstream.sync.findings import GROUPS, GUARANTEED, PATCHES, findings_of, repairs_of
-from hammer2_spec.upstream.sync.properties import BY_NAME, the_thread_never_panics
-from hammer2_spec.upstream.sync.repairs import REPAIRED, UPSTREAM
-from hammer2_spec.upstream.sync.runs import Case
 
 
 def _counted(failing: set[str]) -> set[str]:

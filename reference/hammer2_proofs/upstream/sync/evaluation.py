@@ -11,11 +11,11 @@ from typing import Literal
 from hammer2_cluster.upstream.sync.chains import save
 from hammer2_cluster.upstream.sync.host import Host
 from hammer2_cluster.upstream.sync.thread import Thread
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.sync.assumptions import assumed
-from hammer2_spec.upstream.sync.properties import PROPERTIES, arrival_order_is_irrelevant
-from hammer2_spec.upstream.sync.repairs import Repairs
-from hammer2_spec.upstream.sync.runs import QUEUE, Case, History, Moment
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.sync.assumptions import assumed
+from hammer2_models.upstream.sync.properties import PROPERTIES, arrival_order_is_irrelevant
+from hammer2_models.upstream.sync.repairs import Repairs
+from hammer2_models.upstream.sync.runs import QUEUE, Case, History, Moment
 
 
 class Observed(Host):

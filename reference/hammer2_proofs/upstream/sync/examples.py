@@ -10,15 +10,15 @@ from functools import cache, partial
 from itertools import product
 from typing import Final
 
+from hammer2_models.upstream.sync.assumptions import occurs_in_the_kernel
+from hammer2_models.upstream.sync.findings import THREE_PATCHES, Finding
+from hammer2_models.upstream.sync.properties import the_thread_never_panics
+from hammer2_models.upstream.sync.repairs import NAMES, Repairs, applying
+from hammer2_models.upstream.sync.runs import Case
 from hammer2_proofs.upstream.sync.evaluation import at_once, history_of, violated, violates
 from hammer2_proofs.upstream.sync.exploration import BOUNDS, DEEP_BOUNDS, MOUNTED, SMALL_BOUNDS, runs
 from hammer2_proofs.upstream.sync.shrinking import oddities, shrink, size
 from hammer2_proofs.upstream.sync.worlds import SMALL_FILES, Bounds
-from hammer2_spec.upstream.sync.assumptions import occurs_in_the_kernel
-from hammer2_spec.upstream.sync.findings import THREE_PATCHES, Finding
-from hammer2_spec.upstream.sync.properties import the_thread_never_panics
-from hammer2_spec.upstream.sync.repairs import NAMES, Repairs, applying
-from hammer2_spec.upstream.sync.runs import Case
 
 STAGES: Final = (
     (*SMALL_BOUNDS, Bounds(3, 1, SMALL_FILES[:1], 0, 1)),

@@ -9,6 +9,9 @@ and the disturbances.
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
+from hammer2_models.upstream.sync.assumptions import assumed
+from hammer2_models.upstream.sync.repairs import Repairs
+from hammer2_models.upstream.sync.runs import Case
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.upstream.sync.evaluation import at_once, history_of, violated_in
 from hammer2_proofs.upstream.sync.orders import every_order
@@ -24,9 +27,6 @@ from hammer2_proofs.upstream.sync.worlds import (
     disturbed,
     worlds,
 )
-from hammer2_spec.upstream.sync.assumptions import assumed
-from hammer2_spec.upstream.sync.repairs import Repairs
-from hammer2_spec.upstream.sync.runs import Case
 
 MOUNTED: Final = Bounds(1, 1, FEW[:2], 0, 1, mounted=True)
 BOUNDS: Final = (

@@ -11,10 +11,10 @@ from typing import ClassVar
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
+from hammer2_models.upstream.sync.runs import Case
 from hammer2_proofs.support.machines import Simplifications
 from hammer2_proofs.upstream.sync.advice import problems_with
 from hammer2_proofs.upstream.sync.random_cases import random_cluster, with_disturbance, with_storage
-from hammer2_spec.upstream.sync.runs import Case
 
 SEEDS = st.integers(0, 2**32)
 SMALL_SEEDS = 20

@@ -11,13 +11,13 @@ from typing import Literal, NamedTuple
 
 from hammer2_cluster.upstream.sync.chains import Chain, save
 from hammer2_cluster.upstream.sync.host import Feeds, Halt, Operation, begin
-from hammer2_proofs.support.breadth_first import breadth_first
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.sync.repairs import Repairs
+from hammer2_models.upstream.sync.runs import Case, History
+from hammer2_models.upstream.vote import repairs as of_vote
+from hammer2_models.upstream.vote.constants import EINPROGRESS, OK
+from hammer2_proofs.common.breadth_first import breadth_first
 from hammer2_proofs.upstream.sync.evaluation import Observed, at_once
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.sync.repairs import Repairs
-from hammer2_spec.upstream.sync.runs import Case, History
-from hammer2_spec.upstream.vote import repairs as of_vote
-from hammer2_spec.upstream.vote.constants import EINPROGRESS, OK
 
 Turns = tuple[tuple[int, ...], ...]
 

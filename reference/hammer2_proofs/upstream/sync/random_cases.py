@@ -9,11 +9,11 @@ alone determines a case.
 from random import Random
 from typing import Final, Literal
 
+from hammer2_models.upstream.sync.definitions import chains, intact
+from hammer2_models.upstream.sync.runs import DATA, DIRENT, QUEUE, Case, Event, Path, Tree
+from hammer2_models.upstream.vote.constants import EIO, INODE, MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, TOP
 from hammer2_proofs.upstream.sync.evaluation import at_once
 from hammer2_proofs.upstream.sync.worlds import damaged, stamped, with_limit
-from hammer2_spec.upstream.sync.definitions import chains, intact
-from hammer2_spec.upstream.sync.runs import DATA, DIRENT, QUEUE, Case, Event, Path, Tree
-from hammer2_spec.upstream.vote.constants import EIO, INODE, MASTER, SLAVE, SOFT_MASTER, SOFT_SLAVE, TOP
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 OPERATIONS: Final = {"inode": 8, "embedded": 2, "block": 8, "blocks": 1, "entry": 6, "remove": 4}

@@ -7,13 +7,13 @@ meet.
 
 from collections.abc import Callable, Iterator
 
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.sync.definitions import chains
+from hammer2_models.upstream.sync.runs import DIRENT, Case, Path, Tree
+from hammer2_models.upstream.vote.constants import MASTER, TOP
 from hammer2_proofs.support import shrinking
 from hammer2_proofs.upstream.sync.evaluation import at_once
 from hammer2_proofs.upstream.sync.worlds import with_limit
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.sync.definitions import chains
-from hammer2_spec.upstream.sync.runs import DIRENT, Case, Path, Tree
-from hammer2_spec.upstream.vote.constants import MASTER, TOP
 
 
 def oddities(case: Case) -> int:

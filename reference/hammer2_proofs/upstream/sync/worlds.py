@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from itertools import combinations, islice, product
 from typing import Final, NamedTuple
 
-from hammer2_spec.upstream.sync.assumptions import enough_requests, occurs_in_the_kernel
-from hammer2_spec.upstream.sync.definitions import chains, goal, quorum
-from hammer2_spec.upstream.sync.runs import DATA, DIRENT, QUEUE, Case, Event, History, Path, Tree
-from hammer2_spec.upstream.vote.constants import ECHECK, EIO, INODE, MASTER, SLAVE, TOP
+from hammer2_models.upstream.sync.assumptions import enough_requests, occurs_in_the_kernel
+from hammer2_models.upstream.sync.definitions import chains, goal, quorum
+from hammer2_models.upstream.sync.runs import DATA, DIRENT, QUEUE, Case, Event, History, Path, Tree
+from hammer2_models.upstream.vote.constants import ECHECK, EIO, INODE, MASTER, SLAVE, TOP
 
 _BLOCK: Final = Tree(DATA, 0, 16, value=1)
 _ENTRY: Final = Tree(DIRENT, 8, bytes=0, name=1, target=2)

@@ -12,6 +12,10 @@ from typing import Any, NoReturn
 
 import click
 
+from hammer2_models.upstream.vote.advice import GROUPS
+from hammer2_models.upstream.vote.findings import FINDINGS, findings_of
+from hammer2_models.upstream.vote.notation import arguments
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM, describe
 from hammer2_proofs.support.options import seed_option
 from hammer2_proofs.support.progress import progress_display
 from hammer2_proofs.support.status import ExitStatus
@@ -20,10 +24,6 @@ from hammer2_proofs.upstream.vote import reach
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, decision_of, violated
 from hammer2_proofs.upstream.vote.exploration import BOUNDS, explore
 from hammer2_proofs.upstream.vote.shrinking import shrink
-from hammer2_spec.upstream.vote.advice import GROUPS
-from hammer2_spec.upstream.vote.findings import FINDINGS, findings_of
-from hammer2_spec.upstream.vote.notation import arguments
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, describe
 
 
 class Steps(click.Group):
@@ -67,7 +67,7 @@ def main() -> None:
 @main.command
 def prove() -> None:
     """Prove or refute each property of check for 0 to 8 slots."""
-    from hammer2_proofs.engines.smt import obligations as smt  # noqa: PLC0415 - slow to import
+    from hammer2_proofs.smt import obligations as smt  # noqa: PLC0415 - slow to import
     from hammer2_proofs.upstream.vote.obligations import obligations, property_of  # noqa: PLC0415 - slow to import
 
     refuted: set[str] = set()
@@ -113,7 +113,7 @@ def explore_all(more_faults: int) -> None:
 @main.command
 def advice() -> None:
     """Check that the groups of repairs are the smallest that make nothing worse in the reference."""
-    from hammer2_proofs.engines.smt.regressions import Undecided  # noqa: PLC0415 - slow to import
+    from hammer2_proofs.smt.regressions import Undecided  # noqa: PLC0415 - slow to import
     from hammer2_proofs.upstream.vote.advice import SCANS, problems  # noqa: PLC0415 - slow to import
 
     try:

@@ -13,25 +13,25 @@ import z3
 
 from hammer2_cluster.upstream import xop
 from hammer2_cluster.upstream.cluster_check import check
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.regressions import witness
-from hammer2_proofs.engines.smt.values import Truth, conjunction, disjunction, negation
-from hammer2_proofs.original.decision.counting import formula
-from hammer2_proofs.support.breadth_first import breadth_first
+from hammer2_models.upstream.vote import check as of_check
+from hammer2_models.upstream.vote.advice import GROUPS, HARMED
+from hammer2_models.upstream.vote.calls import Call, Event, Run
+from hammer2_models.upstream.vote.collect import PROPERTIES, History, empty_history
+from hammer2_models.upstream.vote.findings import FINDINGS
+from hammer2_models.upstream.vote.notation import arguments
+from hammer2_models.upstream.vote.repairs import REPAIRED, Repairs, describe
+from hammer2_proofs.common.breadth_first import breadth_first
+from hammer2_proofs.common.safe_repairs import Checker, Planner, Switches
+from hammer2_proofs.quorum.counting import formula
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.regressions import witness
+from hammer2_proofs.smt.values import Truth, conjunction, disjunction, negation
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_proofs.support.safe_repairs import Checker, Planner, Switches
 from hammer2_proofs.upstream.vote.cases import cases
 from hammer2_proofs.upstream.vote.evaluation import Case, violated
 from hammer2_proofs.upstream.vote.exploration import BOUNDS, Bounds, enabled
 from hammer2_proofs.upstream.vote.obligations import SIZES, any_call
 from hammer2_proofs.upstream.vote.shrinking import shrink
-from hammer2_spec.upstream.vote import check as of_check
-from hammer2_spec.upstream.vote.advice import GROUPS, HARMED
-from hammer2_spec.upstream.vote.calls import Call, Event, Run
-from hammer2_spec.upstream.vote.collect import PROPERTIES, History, empty_history
-from hammer2_spec.upstream.vote.findings import FINDINGS
-from hammer2_spec.upstream.vote.notation import arguments
-from hammer2_spec.upstream.vote.repairs import REPAIRED, Repairs, describe
 
 SCANS: Final = tuple(bounds._replace(faults=min(bounds.faults, 2)) for bounds in BOUNDS if len(bounds.types) <= 3)
 """The bounds within which two sets of repairs are explored side by side."""

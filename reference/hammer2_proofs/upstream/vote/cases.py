@@ -10,9 +10,8 @@ from itertools import product
 from random import Random
 from typing import Final
 
-from hammer2_proofs.upstream.vote.evaluation import Case, decision_of
-from hammer2_spec.upstream.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Entry, Event, Run, Slot
-from hammer2_spec.upstream.vote.constants import (
+from hammer2_models.upstream.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Entry, Event, Run, Slot
+from hammer2_models.upstream.vote.constants import (
     ECHECK,
     EIO,
     ENOENT,
@@ -26,8 +25,9 @@ from hammer2_spec.upstream.vote.constants import (
     SUPROOT,
     TOP,
 )  # fmt: skip
-from hammer2_spec.upstream.vote.findings import FINDINGS
-from hammer2_spec.upstream.vote.notation import COLLECTS, parse_call
+from hammer2_models.upstream.vote.findings import FINDINGS
+from hammer2_models.upstream.vote.notation import COLLECTS, parse_call
+from hammer2_proofs.upstream.vote.evaluation import Case, decision_of
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 EDGES: Final = (0, 1, 2, 3, 2**31, 2**32, 2**32 + 1, 2**63 - 1, 2**63, TOP - 1, TOP)

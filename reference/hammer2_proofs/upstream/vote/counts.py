@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 import z3
 
-from hammer2_proofs.engines.smt.lift import DECLINED
-from hammer2_proofs.engines.smt.values import Number, Truth, conjunction, count, disjunction, is_truth, negation
+from hammer2_proofs.smt.lift import DECLINED
+from hammer2_proofs.smt.values import Number, Truth, conjunction, count, disjunction, is_truth, negation
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

@@ -10,11 +10,11 @@ from functools import partial
 from typing import Any, Final
 
 from hammer2_cluster.upstream import cluster_check, xop
-from hammer2_spec.upstream.vote import check, collect
-from hammer2_spec.upstream.vote.advice import GROUPS
-from hammer2_spec.upstream.vote.calls import Call, Collected, Result, Run
-from hammer2_spec.upstream.vote.findings import findings_of
-from hammer2_spec.upstream.vote.repairs import UPSTREAM, Repairs
+from hammer2_models.upstream.vote import check, collect
+from hammer2_models.upstream.vote.advice import GROUPS
+from hammer2_models.upstream.vote.calls import Call, Collected, Result, Run
+from hammer2_models.upstream.vote.findings import findings_of
+from hammer2_models.upstream.vote.repairs import UPSTREAM, Repairs
 
 type Case = Call | Run
 type Answers = Sequence[Result | Collected]

@@ -8,19 +8,19 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from hammer2_cluster.upstream import xop
-from hammer2_proofs.support.breadth_first import breadth_first
-from hammer2_proofs.support.progress import progress_display
-from hammer2_proofs.upstream.vote.evaluation import histories
-from hammer2_spec.upstream.vote.calls import COLLECT, Chain, Entry, Event, Run
-from hammer2_spec.upstream.vote.collect import (
+from hammer2_models.upstream.vote.calls import COLLECT, Chain, Entry, Event, Run
+from hammer2_models.upstream.vote.collect import (
     PROPERTIES,
     History,
     arrival_order_is_irrelevant,
     empty_history,
     in_one_batch,
 )
-from hammer2_spec.upstream.vote.constants import ECHECK, EIO, ENOENT, MASTER, SLAVE, TOP
-from hammer2_spec.upstream.vote.repairs import Repairs
+from hammer2_models.upstream.vote.constants import ECHECK, EIO, ENOENT, MASTER, SLAVE, TOP
+from hammer2_models.upstream.vote.repairs import Repairs
+from hammer2_proofs.common.breadth_first import breadth_first
+from hammer2_proofs.support.progress import progress_display
+from hammer2_proofs.upstream.vote.evaluation import histories
 
 
 class Bounds(NamedTuple):

@@ -13,14 +13,14 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from hammer2_cluster.upstream import vote
+from hammer2_models.upstream.vote.calls import COLLECT, Chain, Entry, Event, Run
+from hammer2_models.upstream.vote.constants import ECHECK, EIO, ENOENT, NOWAIT, TOP, VOTERS, WAITALL
+from hammer2_models.upstream.vote.notation import arguments
+from hammer2_models.upstream.vote.repairs import REPAIRED
 from hammer2_proofs.support.machines import Simplifications
 from hammer2_proofs.support.shrinking import smaller_numbers
 from hammer2_proofs.upstream.vote.cases import EDGES, TYPES, random_call
 from hammer2_proofs.upstream.vote.evaluation import Case, assumed, problems_with
-from hammer2_spec.upstream.vote.calls import COLLECT, Chain, Entry, Event, Run
-from hammer2_spec.upstream.vote.constants import ECHECK, EIO, ENOENT, NOWAIT, TOP, VOTERS, WAITALL
-from hammer2_spec.upstream.vote.notation import arguments
-from hammer2_spec.upstream.vote.repairs import REPAIRED
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 NUMBERS = st.integers(0, 3) | st.sampled_from(EDGES) | st.integers(0, TOP)

@@ -12,19 +12,19 @@ from typing import Any, Final, cast
 import z3
 
 from hammer2_cluster.upstream.cluster_check import check
-from hammer2_proofs.engines.smt import values
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read, Wanted, anything
-from hammer2_proofs.engines.smt.values import Bits, Optional, Truth, conjunction, equal
-from hammer2_proofs.original.decision.inputs import within
+from hammer2_models.upstream.vote.calls import Call, Chain, Slot
+from hammer2_models.upstream.vote.check import assumed, count, reorderings, slot_order_is_irrelevant
+from hammer2_models.upstream.vote.notation import RANGES, arguments
+from hammer2_models.upstream.vote.repairs import REPAIRED, Repairs, describe
+from hammer2_proofs.quorum.inputs import within
+from hammer2_proofs.smt import values
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import MOSTLY_BOOLEAN, NotReproduced, Obligation, Read, Wanted, anything
+from hammer2_proofs.smt.values import Bits, Optional, Truth, conjunction, equal
 from hammer2_proofs.support.words import counted, selects
 from hammer2_proofs.upstream.vote.counts import Count, Counts, laws
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, violated
 from hammer2_proofs.upstream.vote.shrinking import shrink
-from hammer2_spec.upstream.vote.calls import Call, Chain, Slot
-from hammer2_spec.upstream.vote.check import assumed, count, reorderings, slot_order_is_irrelevant
-from hammer2_spec.upstream.vote.notation import RANGES, arguments
-from hammer2_spec.upstream.vote.repairs import REPAIRED, Repairs, describe
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 SIZES: Final = range(MAXCLUSTER + 1)

@@ -2,7 +2,7 @@
 
 Each generator aims at a mistake that a port of ``cluster_check`` or ``xop_collect`` can make and that the cases in
 ``cases`` would seldom show, such as a comparison in too few bits. A *ring* is the circular queue into which a node
-feeds its results. Slots are written in the notation of ``hammer2_spec.upstream.vote.notation``.
+feeds its results. Slots are written in the notation of ``hammer2_models.upstream.vote.notation``.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,15 +11,15 @@ from random import Random
 from typing import Final
 
 from hammer2_cluster.upstream import xop
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.vote.advice import HARMED
+from hammer2_models.upstream.vote.callers import BACKENDS
+from hammer2_models.upstream.vote.calls import COLLECT, Call, Chain, Entry, Event, Run, Slot
+from hammer2_models.upstream.vote.constants import ECHECK, EINPROGRESS, EIO, ENOENT, MASTER, OK, SLAVE, TOP
+from hammer2_models.upstream.vote.notation import COLLECTS, parse_call
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 from hammer2_proofs.upstream.vote.cases import EDGES, STATES, as_run
 from hammer2_proofs.upstream.vote.evaluation import Case, decision_of
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.vote.advice import HARMED
-from hammer2_spec.upstream.vote.callers import BACKENDS
-from hammer2_spec.upstream.vote.calls import COLLECT, Call, Chain, Entry, Event, Run, Slot
-from hammer2_spec.upstream.vote.constants import ECHECK, EINPROGRESS, EIO, ENOENT, MASTER, OK, SLAVE, TOP
-from hammer2_spec.upstream.vote.notation import COLLECTS, parse_call
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 RING: Final = 16

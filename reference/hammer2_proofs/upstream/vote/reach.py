@@ -13,17 +13,17 @@ from itertools import product
 from typing import Final, NamedTuple
 
 from hammer2_cluster.upstream import xop
-from hammer2_proofs.support.breadth_first import breadth_first
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.vote.callers import BACKENDS, NEVER_STARTED, Backend, Effect, effect, has_returned
+from hammer2_models.upstream.vote.calls import COLLECT, Call, Event, Run
+from hammer2_models.upstream.vote.collect import History, empty_history
+from hammer2_models.upstream.vote.constants import MASTER, SLAVE, TOP
+from hammer2_models.upstream.vote.findings import FINDINGS
+from hammer2_models.upstream.vote.notation import words_of
+from hammer2_models.upstream.vote.reach import LONE_MASTER, MASTERS_OF_THE_PFS, REACHED, Reach
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
+from hammer2_proofs.common.breadth_first import breadth_first
 from hammer2_proofs.upstream.vote.evaluation import violated
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.vote.callers import BACKENDS, NEVER_STARTED, Backend, Effect, effect, has_returned
-from hammer2_spec.upstream.vote.calls import COLLECT, Call, Event, Run
-from hammer2_spec.upstream.vote.collect import History, empty_history
-from hammer2_spec.upstream.vote.constants import MASTER, SLAVE, TOP
-from hammer2_spec.upstream.vote.findings import FINDINGS
-from hammer2_spec.upstream.vote.notation import words_of
-from hammer2_spec.upstream.vote.reach import LONE_MASTER, MASTERS_OF_THE_PFS, REACHED, Reach
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 CLUSTERS: Final = (
     *(Run((MASTER,) * slots, masters) for slots, masters in ((1, 1), (2, 2), (3, 3), (1, 3), (2, 3))),
@@ -155,7 +155,7 @@ def _size(found: tuple[int, int, Run]) -> tuple[int, int]:
 def problems(found: dict[str, tuple[Reach, ...]]) -> Iterator[str]:
     """Compare the computed effects with the published ones, and rerun the hazard of the lone master."""
     if [*found.items()] != [*REACHED.items()]:
-        yield "the callers reach other findings, or in another order, than hammer2_spec.upstream.vote.reach says:"
+        yield "the callers reach other findings, or in another order, than hammer2_models.upstream.vote.reach says:"
         for number, effects in found.items():
             for caller, wrong, healthy, run in effects:
                 yield f'    ("{number}", "{caller}", {wrong}, {healthy}, {run.nmasters}, "{" ".join(words_of(run))}"),'

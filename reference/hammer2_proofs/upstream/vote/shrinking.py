@@ -8,11 +8,11 @@ from collections.abc import Callable, Iterator
 from itertools import combinations
 from typing import Any, Final
 
+from hammer2_models.transition_system import replaced
+from hammer2_models.upstream.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Run
+from hammer2_models.upstream.vote.constants import EIO, HARD, LOCKED, MASTER, NULL, PFSBOUNDARY
 from hammer2_proofs.support import shrinking
 from hammer2_proofs.upstream.vote.evaluation import Case
-from hammer2_spec.transition_system import replaced
-from hammer2_spec.upstream.vote.calls import COLLECT, NO_CHAIN, Call, Chain, Run
-from hammer2_spec.upstream.vote.constants import EIO, HARD, LOCKED, MASTER, NULL, PFSBOUNDARY
 
 SHORT: Final = 12
 """The most events in a run that is not large."""

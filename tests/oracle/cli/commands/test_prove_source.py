@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.upstream.vote.findings import FINDINGS
+from hammer2_models.upstream.vote.repairs import UPSTREAM
 from hammer2_oracle.cli import main
 from hammer2_oracle.cli.reports import prove_source
 from hammer2_oracle.vote.profile import Profile
@@ -16,8 +18,6 @@ from hammer2_proofs.c_prover import claims, proof
 from hammer2_proofs.c_prover.samples import samples
 from hammer2_proofs.upstream.vote.cases import cases
 from hammer2_proofs.upstream.vote.evaluation import answer
-from hammer2_spec.upstream.vote.findings import FINDINGS
-from hammer2_spec.upstream.vote.repairs import UPSTREAM
 from tests.support.c_kit import EXAMPLE, HARNESSES, HEADER, RESOLVE, as_check, edited, write_port
 from tests.support.marks import first_in_ci
 from tests.support.toolchain_kit import needs

@@ -6,12 +6,12 @@ import shlex
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.upstream.vote.findings import FINDINGS as VOTE_FINDINGS
+from hammer2_models.upstream.vote.repairs import UPSTREAM
 from hammer2_oracle.cli import main
 from hammer2_oracle.operations.kind import STORED
 from hammer2_oracle.vote.explanation import command_line
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.upstream.vote.findings import FINDINGS as VOTE_FINDINGS
-from hammer2_spec.upstream.vote.repairs import UPSTREAM
+from hammer2_spec.findings import FINDINGS
 
 pytestmark = pytest.mark.slow
 RUNS = STORED.read_text().splitlines()

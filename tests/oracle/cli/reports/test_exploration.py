@@ -11,6 +11,9 @@ import pytest
 from click.testing import CliRunner, Result
 from rich.console import Console
 
+from hammer2_models.replication.protocol import notation
+from hammer2_models.replication.protocol.state import UNLIMITED
+from hammer2_models.transition_system import Model
 from hammer2_oracle.cli.commands.explore import explore
 from hammer2_oracle.cli.reports.exploration import draw, together
 from hammer2_oracle.terminal.earlier_outputs import Output
@@ -20,9 +23,6 @@ from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.engines.explorer.table import RENUMBERED, columns, rows, whole
 from hammer2_proofs.engines.explorer.trace import Trace, fields
 from hammer2_proofs.replication.protocol.models import MODELS, build, parameters
-from hammer2_spec.replication.protocol import notation
-from hammer2_spec.replication.protocol.state import UNLIMITED
-from hammer2_spec.transition_system import Model
 from tests.support.optional_packages import needs_packages
 
 MEDIA = "every intact majority has all acknowledged writes"

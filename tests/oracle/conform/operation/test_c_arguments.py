@@ -13,7 +13,7 @@ from hammer2_oracle.conform.operation.checker import SAID
 from hammer2_oracle.conform.operation.generation import fault_free_cases
 from hammer2_oracle.conform.port.examination import Examination, Failed
 from hammer2_oracle.conform.port.messages import Done
-from hammer2_spec.original.semantics import SEED
+from hammer2_spec.semantics import SEED
 from tests.support.toolchain_kit import needs
 
 pytestmark = pytest.mark.slow

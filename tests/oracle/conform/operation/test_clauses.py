@@ -22,8 +22,8 @@ from hammer2_oracle.conform.operation.generation import VOTING, if_defined
 from hammer2_oracle.conform.operation.saved_case import require_possible
 from hammer2_oracle.conform.output.operation_text import drawn_operation
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
-from hammer2_spec.original.breach import Holds
-from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.breach import Holds
+from hammer2_spec.semantics import REPAIRED, SEED
 from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow

@@ -18,7 +18,7 @@ from hammer2_oracle.operations.record import OPERATIONS
 from hammer2_plain import vote
 from hammer2_proofs.engines.mutation.injection import read_bugs
 from hammer2_proofs.support.paths import PLAIN_PORT
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 from tests.support.marks import first_in_ci
 

@@ -10,7 +10,7 @@ from junitparser import JUnitXml
 
 from hammer2_oracle.cli import main
 from hammer2_oracle.terminal.restrictions import accept_words
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but, describe, parse
+from hammer2_spec.semantics import ACROSS_CALLS, REPAIRED, all_but, describe, parse
 from tests.support.c_kit import edited
 from tests.support.c_port_kit import build_c_port
 from tests.support.paths import PORTS

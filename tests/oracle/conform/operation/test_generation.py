@@ -13,7 +13,7 @@ from hammer2_oracle.vectors.branches import described, every_way, reasons
 from hammer2_proofs.original.operations.probes import note_ways
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.support.isolation import in_subprocess
-from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe, parse_stored
+from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, describe, parse_stored
 from hammer2_spec.vocabulary import Delete
 
 pytestmark = pytest.mark.slow

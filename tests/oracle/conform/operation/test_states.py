@@ -18,9 +18,9 @@ from hammer2_oracle.operations.kind import STORED, decode
 from hammer2_oracle.operations.recorder import record_case
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Script
-from hammer2_spec.original.decision.resolve import resolve
-from hammer2_spec.original.semantics import REPAIRED, SEED, all_but
+from hammer2_spec.semantics import REPAIRED, SEED, all_but
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.resolve import resolve
 
 
 @cache

@@ -8,7 +8,7 @@ from hammer2_oracle.conform.operation.checker import judge_performance
 from hammer2_oracle.conform.operation.generation import random_cases
 from hammer2_oracle.conform.plan import Plan
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from tests.support.port_kit import InProcess
 
 NO_NOTE = ("note_write", "(lambda *_, **__: None)")

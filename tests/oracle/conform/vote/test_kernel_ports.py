@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.upstream.vote.notation import parse_run
+from hammer2_models.upstream.vote.repairs import UPSTREAM
 from hammer2_oracle.cli import main
 from hammer2_oracle.vote.profile import Profile
 from hammer2_proofs.upstream.vote.patterns import RING, fits_the_rings
-from hammer2_spec.upstream.vote.notation import parse_run
-from hammer2_spec.upstream.vote.repairs import UPSTREAM
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs
 

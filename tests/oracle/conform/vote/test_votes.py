@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.upstream.vote.repairs import parse
 from hammer2_oracle.cli import main
 from hammer2_oracle.cli.commands.harness import DIRECTORY
-from hammer2_spec.upstream.vote.repairs import parse
 from tests.support.marks import first_in_ci
 from tests.support.paths import ROOT
 from tests.support.toolchain_kit import needs

@@ -11,8 +11,8 @@ from hammer2_oracle.selfcheck.fuzz import job, machines, reach
 from hammer2_oracle.selfcheck.fuzz.failed_runs import play
 from hammer2_oracle.selfcheck.fuzz.player import new_player
 from hammer2_oracle.selfcheck.fuzz.schedule import Round, Schedule
+from hammer2_proofs.common.aiming import History
 from hammer2_proofs.original.interleavings.cluster.step_faults import failing_disks
-from hammer2_proofs.support.aiming import History
 
 PLACES = {"a place": History({"a fault"}, {"a step": 1})}
 END_STATES = {

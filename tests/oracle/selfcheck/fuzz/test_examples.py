@@ -18,8 +18,8 @@ from hammer2_oracle.selfcheck.fuzz.registry import MACHINES
 from hammer2_proofs.original.interleavings import Bounds
 from hammer2_proofs.original.operations.programs import WORLDS
 from hammer2_proofs.store.stateful.scenarios import Setup
-from hammer2_spec.original.decision.configuration import Configuration, Slot
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import Configuration, Slot
 
 FINAL_CHECKS = {name: path.replace(":", ".") + ".teardown" for name, path in MACHINES.items()} | {
     "interleavings": "hammer2_proofs.original.interleavings.InterleavingMachine.recover",

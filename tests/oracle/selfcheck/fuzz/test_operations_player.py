@@ -12,7 +12,7 @@ from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.judge import Judge, Violation
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.support.machines import StaleStepError
-from hammer2_spec.original.semantics import ACROSS_CALLS, IN_DIRECTORIES, REPAIRED, all_but
+from hammer2_spec.semantics import ACROSS_CALLS, IN_DIRECTORIES, REPAIRED, all_but
 
 SEEDED = (
     "steps1.eNqlUtFuwyAM_BXkZx7Sae22_EpUIUJMiUpxBERRNu3fR1jaZtPabt0bxsed70wF1KGXsSUXgFcV1LhrHfA3CIgNlJvHouAwkLepgGg"

@@ -127,7 +127,7 @@ import {module}
 import icontract, pytest
 from hammer2_cluster import ReferenceCluster
 from hammer2_cluster.original.checked import decide
-from hammer2_spec.original.decision.configuration import Configuration
+from hammer2_spec.vote.configuration import Configuration
 
 with pytest.raises(ValueError, match="pfs_nmasters is -7"):
     decide(Configuration((), -7, None, 0))

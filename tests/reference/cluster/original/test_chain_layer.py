@@ -18,7 +18,7 @@ from hammer2_oracle.operations.recorded import Recorded, RecordedWorld
 from hammer2_oracle.operations.recorder import Recording
 from hammer2_proofs.original.operations.chain_model import Model, NodeSpec
 from hammer2_proofs.original.operations.client import Client
-from hammer2_spec.original.semantics import SEED
+from hammer2_spec.semantics import SEED
 from hammer2_spec.vocabulary import (
     INODE_BYTES,
     KEY_MAX,

@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from hammer2_cluster.original.checked import decide
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Slot
-from hammer2_spec.original.semantics import SEED
+from hammer2_spec.semantics import SEED
+from hammer2_spec.vote.configuration import FOREIGN, Configuration, Slot
 
 MASTER = Slot(True, 6, 1, 0)
 

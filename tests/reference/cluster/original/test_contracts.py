@@ -17,7 +17,7 @@ from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import cases
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, PfsType, Resolve
 
 

@@ -21,13 +21,13 @@ from hammer2_proofs.original.operations.chain_model import Model, NodeSpec
 from hammer2_proofs.original.operations.client import Client, Violation
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Script
-from hammer2_spec.original.effects.entry import Entry
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, SEED, all_but
+from hammer2_spec.effects.entry import Entry
+from hammer2_spec.semantics import ACROSS_CALLS, REPAIRED, SEED, all_but
 from hammer2_spec.vocabulary import PfsType
 from tests.support.paths import ROOT
 
 BUGS = read_bugs(Path(__file__).with_name("effect_bugs.toml"))
-PACKAGE = "hammer2_spec.original.effects."
+PACKAGE = "hammer2_spec.effects."
 VOID = "reference.the_result_is_0_without_repairs"
 MET_BY_A_MARK = (
     "modifying.each_writable_member_is_modified",

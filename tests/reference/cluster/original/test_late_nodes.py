@@ -13,7 +13,7 @@ from hammer2_cluster.runners.simulated import Simulation
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_proofs.original.operations.search import Script
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import BrefType, ChainFlag, Error, Lookup, PfsType, Resolve
 
 MASTER = NodeSpec()

@@ -13,7 +13,7 @@ from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.judge import Judge
 from hammer2_proofs.original.operations.search import Script
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import Error, PfsType
 
 NODES = range(3)

@@ -14,14 +14,14 @@ from hammer2_cluster.core.outcomes import KernelAssert
 from hammer2_cluster.original import checked
 from hammer2_cluster.original import resolve as implementation
 from hammer2_oracle.testing import configurations, semantics
-from hammer2_spec.original.claims import CLAIMS
-from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.original.decision.master_count import INTERSECTION, with_raised_count
-from hammer2_spec.original.decision.properties import PROPERTIES, PairProperty
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics
+from hammer2_spec.claims import CLAIMS
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, MAXCLUSTER, ClusterFlag, PfsType, names_of
+from hammer2_spec.vote import resolve as specification
+from hammer2_spec.vote.configuration import ABSENT, FOREIGN, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.vote.master_count import INTERSECTION, with_raised_count
+from hammer2_spec.vote.properties import PROPERTIES, PairProperty
 from tests.support.paths import ROOT
 
 RECORDING = ROOT / "data" / "golden" / "resolve-public.jsonl.xz"

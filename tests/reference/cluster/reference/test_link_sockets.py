@@ -19,10 +19,10 @@ from hammer2_cluster.reference.links.messages import MAX_MESSAGE_BYTES
 from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.storage.tree.chains import StoredChains, no_uuids
 from hammer2_cluster.storage.tree.layout import MAX_RADIX
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import MAXCLUSTER, PfsType
-from tests.cluster.reference import link_node
-from tests.cluster.reference.link_node import MASTERS, SocketWire
+from tests.reference.cluster.reference import link_node
+from tests.reference.cluster.reference.link_node import MASTERS, SocketWire
 
 LARGEST = 1 << MAX_RADIX
 KEYS = range(1, 12)

@@ -20,4 +20,4 @@ print(*sys.modules)
 def test_write_failure_and_resync_load_no_module_of_the_store():
     loaded = subprocess.check_output([sys.executable, "-c", PROGRAM], text=True).split()
     assert "hammer2_cluster.replication.resynchronization.resync" in loaded
-    assert [name for name in loaded if name.startswith(("hammer2_cluster.store", "hammer2_spec.store"))] == []
+    assert [name for name in loaded if name.startswith(("hammer2_cluster.store", "hammer2_models.store"))] == []

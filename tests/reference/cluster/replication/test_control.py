@@ -4,7 +4,7 @@ import pytest
 
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.replication.state.control import STEPS, Control, Refused
-from hammer2_spec.replication.protocol.state import Phase
+from hammer2_models.replication.protocol.state import Phase
 
 
 def opened(control: Control, c: int) -> None:

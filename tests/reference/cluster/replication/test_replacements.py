@@ -26,7 +26,7 @@ from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.volume import Volume, content_of
 from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_cluster.store.service import Service
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import Lookup
 from tests.support.cluster_kit import Cluster, equal_nodes, nothing
 from tests.support.opened_store import put_new_image

@@ -31,7 +31,7 @@ from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.lookup import first_entry
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_spec.replication.protocol.state import Sync, syncing
+from hammer2_models.replication.protocol.state import Sync, syncing
 from hammer2_spec.vocabulary import KEY_MAX, ChainFlag, PfsType, Resolve
 from tests.support.cluster_kit import FAST, GRACE, Cluster, equal_nodes, nothing, run_until_action
 from tests.support.sim_kit import by_seed

@@ -20,7 +20,7 @@ from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_spec.vocabulary import ChainFlag, PfsType, Resolve
-from tests.cluster.runners.test_front_end import climb
+from tests.reference.cluster.runners.test_front_end import climb
 from tests.support.sim_kit import FILES, World, by_seed, others_first, read_all
 
 BIG = b"0123456789" * 9000

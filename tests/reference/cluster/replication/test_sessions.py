@@ -25,8 +25,8 @@ from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.storage.tree.layout import header_offset
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS, read_promise
 from hammer2_cluster.storage.tree.volume_header import generations
-from hammer2_spec.replication.protocol.sessions import EPOCHS
-from hammer2_spec.replication.protocol.state import Phase
+from hammer2_models.replication.protocol.sessions import EPOCHS
+from hammer2_models.replication.protocol.state import Phase
 from hammer2_spec.vocabulary import CHAIN_FLUSH_MASK, Lookup
 from tests.support.cluster_kit import FAST, GRACE, Cluster, equal_nodes, nothing, run_until_action
 from tests.support.sim_kit import BusyDevice, by_seed, devices_with, others_first, read_all

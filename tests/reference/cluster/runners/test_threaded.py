@@ -19,7 +19,7 @@ from hammer2_cluster.runners.threaded import Threads
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.files.filesystem import Filesystem
 from hammer2_cluster.storage.files.pfs import LABEL, assemble
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from tests.support.sim_kit import FILES, BusyDevice, devices_with, open_on, read_all
 from tests.support.store_kit import problems, tree_of
 from tests.support.waiting import DEADLINE_SECONDS, wait_until

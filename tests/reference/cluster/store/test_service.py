@@ -29,7 +29,7 @@ from hammer2_cluster.storage.tree.promises import write_promise
 from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_cluster.storage.tree.write_digest import NOTHING, SPOILED, Journal
 from hammer2_cluster.store.service import Service
-from hammer2_spec.replication.protocol.state import Phase, Setup, State
+from hammer2_models.replication.protocol.state import Phase, Setup, State
 from hammer2_spec.vocabulary import PfsType
 from tests.support.clock_kit import CLOCK
 from tests.support.sim_kit import FILES, devices_with

@@ -8,9 +8,9 @@ import icontract
 import pytest
 
 from hammer2_cluster.upstream.sync.thread import synchronize
-from hammer2_spec.upstream.sync.repairs import REPAIRED, UPSTREAM, parse
-from hammer2_spec.upstream.sync.runs import DATA, Case, Event, Tree
-from hammer2_spec.upstream.vote.constants import MASTER, SLAVE
+from hammer2_models.upstream.sync.repairs import REPAIRED, UPSTREAM, parse
+from hammer2_models.upstream.sync.runs import DATA, Case, Event, Tree
+from hammer2_models.upstream.vote.constants import MASTER, SLAVE
 from tests.support.paths import ROOT
 
 
@@ -98,7 +98,7 @@ def test_the_contracts_of_insert_and_replace_detect_a_missing_step(broken, call)
     program = f"""
 from hammer2_cluster.upstream.sync import thread
 from hammer2_cluster.upstream.sync.thread import Chain, Host, insert, replace
-from tests.cluster.upstream.test_sync import GROWN, REPAIRED
+from tests.reference.cluster.upstream.test_sync import GROWN, REPAIRED
 for _ in range(2):
     host = Host(GROWN, REPAIRED)
     {call}

@@ -4,10 +4,10 @@ import icontract
 import pytest
 
 from hammer2_cluster.upstream import cluster_check, vote, xop
+from hammer2_models.upstream.vote.calls import Call, Chain, Entry, Slot
+from hammer2_models.upstream.vote.constants import EDEADLK, EIO, ENOENT, MASTER, OK, TOP
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM
 from hammer2_proofs.upstream.vote.cases import cases
-from hammer2_spec.upstream.vote.calls import Call, Chain, Entry, Slot
-from hammer2_spec.upstream.vote.constants import EDEADLK, EIO, ENOENT, MASTER, OK, TOP
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM
 
 
 def entries(*tids):

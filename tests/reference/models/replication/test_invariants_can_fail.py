@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
+from hammer2_models.replication.protocol import failures, goals, inductive, invariants, model, tree, witnesses
+from hammer2_models.replication.protocol.state import Client, Node, Phase, Soft, State, Sync, first_of, mixture
+from hammer2_models.replication.protocol.tree import MIXED, Element, Tree
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer import calibration
 from hammer2_proofs.replication.protocol.models import build
 from hammer2_proofs.replication.protocol.runs import DEEP, STANDARD
-from hammer2_spec.replication.protocol import failures, goals, inductive, invariants, model, tree, witnesses
-from hammer2_spec.replication.protocol.state import Client, Node, Phase, Soft, State, Sync, first_of, mixture
-from hammer2_spec.replication.protocol.tree import MIXED, Element, Tree
-from hammer2_spec.transition_system import Model
 
 Predicate = Callable[..., bool]
 Changes = Mapping[int, Mapping[str, Any]]

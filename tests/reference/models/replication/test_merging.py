@@ -4,7 +4,7 @@ from itertools import pairwise, product
 
 import pytest
 
-from hammer2_spec.replication.merging import Verdict, Write, droppable, verdicts
+from hammer2_models.replication.merging import Verdict, Write, droppable, verdicts
 
 CONTENTS = (None, "a", "b", "c")
 WRITES = [Write(*pair) for pair in product(CONTENTS, repeat=2)]

@@ -8,17 +8,17 @@ from random import Random
 import pytest
 import z3
 
+from hammer2_models.upstream.vote.calls import Call, Chain, Result, Slot
+from hammer2_models.upstream.vote.constants import MASTER, TOP
+from hammer2_models.upstream.vote.repairs import UPSTREAM
 from hammer2_proofs.c_prover.calling import Function
 from hammer2_proofs.c_prover.claims import Standard
 from hammer2_proofs.c_prover.proof import Proof
-from hammer2_proofs.engines.smt.obligations import Status
-from hammer2_proofs.engines.smt.values import Bits, Optional, concrete, concrete_truth, disjunction
+from hammer2_proofs.smt.obligations import Status
+from hammer2_proofs.smt.values import Bits, Optional, concrete, concrete_truth, disjunction
 from hammer2_proofs.upstream.vote.cases import random_call
 from hammer2_proofs.upstream.vote.evaluation import answer
 from hammer2_proofs.upstream.vote.obligations import any_call
-from hammer2_spec.upstream.vote.calls import Call, Chain, Result, Slot
-from hammer2_spec.upstream.vote.constants import MASTER, TOP
-from hammer2_spec.upstream.vote.repairs import UPSTREAM
 from tests.support.c_kit import EXAMPLE, SIGNATURE, as_check, write_port
 from tests.support.toolchain_kit import needs
 

@@ -7,7 +7,7 @@ import pytest
 import z3
 
 from hammer2_proofs.c_prover.propositional import Abstraction
-from hammer2_proofs.engines.smt.obligations import find_model
+from hammer2_proofs.smt.obligations import find_model
 
 X, P = z3.Ints("x y z"), z3.Bools("p q")
 DOMAIN = [z3.And(variable >= 0, variable <= 2**64) for variable in X]

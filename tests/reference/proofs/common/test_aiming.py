@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from hammer2_proofs.support.aiming import Aim, History, Sort, Subject, function_of, merge
+from hammer2_proofs.common.aiming import Aim, History, Sort, Subject, function_of, merge
 
 POSSIBLE = {sort.name: sort for sort in Sort}
 LONG_STEP = [f"access {number}" for number in range(40)]

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hammer2_proofs.support.breadth_first import breadth_first
+from hammer2_proofs.common.breadth_first import breadth_first
 
 NODES = st.integers(0, 7)
 Path = tuple[int, ...]

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hammer2_proofs.support.safe_repairs import Checker, NoSafePlan, Planner
+from hammer2_proofs.common.safe_repairs import Checker, NoSafePlan, Planner
 
 NEEDS = {"a": "bc", "b": "a", "c": "", "d": ""}
 """Each switch breaks its own input unless these are on too."""

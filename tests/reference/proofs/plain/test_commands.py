@@ -12,8 +12,8 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_proofs.plain import testing
-from hammer2_proofs.plain.threads import schedules
+from hammer2_proofs.folders import testing
+from hammer2_proofs.threads import schedules
 from tests.support.port_kit import replace_once
 
 pytestmark = pytest.mark.slow

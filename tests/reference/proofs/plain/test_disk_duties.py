@@ -8,9 +8,9 @@ from itertools import count
 import pytest
 
 from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
-from hammer2_proofs.plain.copies import importing
 from hammer2_proofs.plain.disks import Run
 from hammer2_proofs.plain.disks.example import real_disks
+from hammer2_proofs.port.copies import importing
 from hammer2_proofs.support.paths import EXAMPLES, PLAIN_PORT
 from hammer2_spec.vocabulary import Resolve
 from tests.support.port_kit import replace_once

@@ -7,14 +7,14 @@ from random import Random
 
 import pytest
 
+from hammer2_models.replication import survival
+from hammer2_models.replication.survival import Phase, Tid
 from hammer2_plain import failures
 from hammer2_plain.structures import EPOCH
-from hammer2_proofs.plain.sequences.faults import OF_ONE_FILE
-from hammer2_proofs.plain.sequences.media import FIRST_CONTENT
 from hammer2_proofs.plain.sequences.program import PlannedNodes, Run, Step
 from hammer2_proofs.plain.sequences.search import Search
-from hammer2_spec.replication import survival
-from hammer2_spec.replication.survival import Phase, Tid
+from hammer2_proofs.theorem.faults import OF_ONE_FILE
+from hammer2_proofs.theorem.media import FIRST_CONTENT
 from hammer2_spec.vocabulary import PfsType
 
 CLIENT = 0

@@ -4,10 +4,10 @@ from random import Random
 
 import pytest
 
+from hammer2_models.replication.survival import Tid
+from hammer2_proofs.common.promises import Violation
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.replication.traces import Committed, Flushed, PageRun, Promised, Read
-from hammer2_proofs.support.promises import Violation
-from hammer2_spec.replication.survival import Tid
 from tests.support.trace_kit import audit
 
 

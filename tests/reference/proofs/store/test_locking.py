@@ -2,10 +2,10 @@
 
 import pytest
 
+from hammer2_models.store import locking
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.store.locking import model_without
 from hammer2_proofs.store.stateful.programs import Program
-from hammer2_spec.store import locking
 from tests.support import naive_search
 
 

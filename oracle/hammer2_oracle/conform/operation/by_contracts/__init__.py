@@ -8,7 +8,7 @@ function's postconditions judge it. ``clauses`` lists those, and ``endings`` des
 
 from typing import Final
 
-from hammer2_spec.original.semantics import ACROSS_CALLS, IN_DIRECTORIES, REPAIRED, all_but
+from hammer2_spec.semantics import ACROSS_CALLS, IN_DIRECTORIES, REPAIRED, all_but
 
 WITH_CONTRACTS: Final = (REPAIRED, all_but(*IN_DIRECTORIES), all_but(*ACROSS_CALLS))
 """The contracts need every repair of a single call. Under any other semantics, too many are switched off."""

@@ -19,9 +19,9 @@ from hammer2_oracle.conform.port.examination import Examination, Failed, Skipped
 from hammer2_oracle.conform.port.messages import Done
 from hammer2_proofs.original.operations.answers import simpler_faults
 from hammer2_proofs.original.operations.chain_model import Misuse
-from hammer2_spec.original.effects.modifying import PFS_CLID, PFS_FSID
-from hammer2_spec.original.effects.snapshot import is_a_root
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.effects.modifying import PFS_CLID, PFS_FSID
+from hammer2_spec.effects.snapshot import is_a_root
+from hammer2_spec.semantics import Semantics
 
 SHOWN_OF_A_LOOP: Final = 20
 ILLEGAL: Final = (Fatal, Misuse, ViolationError)

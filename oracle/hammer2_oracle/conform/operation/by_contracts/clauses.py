@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 from hammer2_oracle.conform.operation.calls import CALLS
 from hammer2_oracle.conform.operation.case import MAX_CALLS
 from hammer2_oracle.conform.operation.notices import MARKING
-from hammer2_spec.original import effects
-from hammer2_spec.original.breach import Breach, Stage
-from hammer2_spec.original.effects import conservation, data, frames, reference
+from hammer2_spec import effects
+from hammer2_spec.breach import Breach, Stage
+from hammer2_spec.effects import conservation, data, frames, reference
 
 Rule = Callable[..., object]
 PAGE: Final = "docs/reference/operations.md"

@@ -15,10 +15,10 @@ from hammer2_oracle.conform.port.messages import AskedCall, Delivered, Done, IoD
 from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.picture import draw_with_ancestors
 from hammer2_oracle.operations.recorded import unpack
-from hammer2_spec.original.breach import chain_text, error_text, flags_text, set_text, slot_text
-from hammer2_spec.original.effects.entry import Call
-from hammer2_spec.original.effects.frames import GUARDED_CALLS
-from hammer2_spec.original.effects.verdicts import focus_text
+from hammer2_spec.breach import chain_text, error_text, flags_text, set_text, slot_text
+from hammer2_spec.effects.entry import Call
+from hammer2_spec.effects.frames import GUARDED_CALLS
+from hammer2_spec.effects.verdicts import focus_text
 from hammer2_spec.vocabulary import CHAIN_DAMAGED
 
 _OF_ONE_NODE: Final = tuple(name for name in GUARDED_CALLS if name not in ("inode_repoint", "vsetisdirty", "callback"))

@@ -29,10 +29,10 @@ from hammer2_oracle.operations import record as records
 from hammer2_oracle.operations.kind import in_json
 from hammer2_oracle.operations.recorded import VDIR, Diverged, blockref_record, unpack
 from hammer2_oracle.operations.recorder import Recording
-from hammer2_spec.original.breach import chain_text
-from hammer2_spec.original.cluster_rules import owner_of
-from hammer2_spec.original.effects.entry import Call
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.breach import chain_text
+from hammer2_spec.cluster_rules import owner_of
+from hammer2_spec.effects.entry import Call
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CLUSTER_ZFLAGS, INODE_BYTES, OFF_MASK_RADIX, ClusterFlag
 
 MAX_UUIDS: Final = 100

@@ -37,12 +37,12 @@ from hammer2_oracle.operations.recorded import number as number_of
 from hammer2_oracle.operations.replay import arguments_of
 from hammer2_proofs.original.operations.chain_model import Misuse
 from hammer2_proofs.original.operations.judge import parameters
-from hammer2_spec.original.breach import Breach, Holds
-from hammer2_spec.original.cluster_rules import ChainView
-from hammer2_spec.original.effects import conservation, data, frames, writing
-from hammer2_spec.original.effects.entry import Entry, Old
-from hammer2_spec.original.quorum_rules import writable_slots
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.breach import Breach, Holds
+from hammer2_spec.cluster_rules import ChainView
+from hammer2_spec.effects import conservation, data, frames, writing
+from hammer2_spec.effects.entry import Entry, Old
+from hammer2_spec.quorum_rules import writable_slots
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import CHAIN_DAMAGED
 
 

@@ -38,7 +38,7 @@ from hammer2_cluster.store.api.client.space import (
     with_all_space,
 )
 from hammer2_cluster.store.api.content import File
-from hammer2_spec.replication.protocol.state import majority
+from hammer2_models.replication.protocol.state import majority
 
 
 def commit_planned(connection: Connection, plan: Callable[[View], Change]) -> None:

@@ -38,7 +38,7 @@ from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_cluster.store.api.monitoring.node_health import Problem
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 
 Change = Callable[[Filesystem], Awaitable[None]]
 Preparation = Callable[[Collection[int]], None]

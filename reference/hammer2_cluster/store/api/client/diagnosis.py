@@ -15,7 +15,7 @@ from hammer2_cluster.storage.tree.volume import Volume
 from hammer2_cluster.store.api.client.nodes import NodeSet
 from hammer2_cluster.store.api.monitoring.node_health import NO_ROOM_TO_CATCH_UP, Health, Observation, Problem, judge
 from hammer2_cluster.store.api.storage import notes
-from hammer2_spec.replication.protocol.state import majority
+from hammer2_models.replication.protocol.state import majority
 
 _LOG: Final = logging.getLogger(__name__)
 _WARNINGS: Final = {

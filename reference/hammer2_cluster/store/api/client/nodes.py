@@ -25,9 +25,9 @@ from hammer2_cluster.store.api.storage.media import Media, Opened
 from hammer2_cluster.store.api.storage.records import ClientReceipt
 from hammer2_cluster.store.network.locks import NodeLocks
 from hammer2_cluster.store.network.read_ahead import Lookup, ReadAhead
-from hammer2_spec.original.semantics import Semantics
-from hammer2_spec.replication.participation import Member, may_go_on_without
-from hammer2_spec.replication.protocol.state import majority
+from hammer2_models.replication.participation import Member, may_go_on_without
+from hammer2_models.replication.protocol.state import majority
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 

@@ -24,7 +24,7 @@ from hammer2_cluster.store.api.monitoring.node_health import Observation, Proble
 from hammer2_cluster.store.api.monitoring.roles import Roles, roles_of
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
-from hammer2_spec.original.decision.resolve import majority
+from hammer2_spec.vote.resolve import majority
 
 _TRANSIENT_ERRORS: Final = (ClusterError, DeviceError, BadVolumeError, OSError, MemoryError, RuntimeError)
 """The errors of a failing store, and of a process that is short of descriptors, memory or threads."""

@@ -47,7 +47,7 @@ from hammer2_cluster.store.api.maintenance.outsiders import (
 from hammer2_cluster.store.api.maintenance.reviving import RefusedError, revive
 from hammer2_cluster.store.api.monitoring.node_health import AWAY
 from hammer2_cluster.store.api.storage import notes
-from hammer2_spec.replication.participation import Member, may_go_on_without
+from hammer2_models.replication.participation import Member, may_go_on_without
 from hammer2_spec.vocabulary import PfsType
 
 HAS_OLDER_COPIES: Final = (

@@ -32,9 +32,9 @@ from hammer2_cluster.store.api.monitoring.roles import away_members
 from hammer2_cluster.store.api.storage import notes
 from hammer2_cluster.store.api.storage.media import Media
 from hammer2_cluster.store.api.storage.records import ClientReceipt
-from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.original.semantics import REPAIRED, Semantics
+from hammer2_spec.semantics import REPAIRED, Semantics
 from hammer2_spec.vocabulary import EMBEDDED_BYTES, PfsType
+from hammer2_spec.vote.resolve import majority
 
 _ATTEMPTS: Final = 20
 """Looks at a store whose headers keep changing."""

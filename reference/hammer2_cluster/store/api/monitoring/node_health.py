@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from enum import IntEnum, auto
 from typing import Final, NamedTuple
 
-from hammer2_spec.original.decision.resolve import majority
-from hammer2_spec.replication import recovery
+from hammer2_models.replication import recovery
+from hammer2_spec.vote.resolve import majority
 
 AWAY: Final = "a soft member that is away"
 NO_ROOM_TO_CATCH_UP: Final = "has no room to catch up: replace it with a larger size"

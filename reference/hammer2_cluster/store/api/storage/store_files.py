@@ -14,7 +14,7 @@ from hammer2_cluster.storage.device.device import BusyError, DeviceError
 from hammer2_cluster.storage.device.file import PRIVATE_DIRECTORY, FileDevice, real_path, sync_directory
 from hammer2_cluster.storage.tree.images import unique_id
 from hammer2_cluster.store.api.storage.addresses import NODE_FILE
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 IMAGE: Final = re.compile(r"([0-7])\.img")

@@ -30,7 +30,7 @@ from hammer2_proofs.engines.explorer.dialect.terms import (
     Value,
 )
 from hammer2_proofs.engines.explorer.layout import fields_of
-from hammer2_proofs.engines.smt.source import is_enumeration
+from hammer2_proofs.smt.source import is_enumeration
 
 POPCOUNT = "popcount"
 REDUCTIONS = ("any", "all", "sum", "max", "min")

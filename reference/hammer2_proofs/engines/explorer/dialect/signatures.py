@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from types import UnionType
 from typing import Any, TypeGuard, Union, get_args, get_origin, get_type_hints
 
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer.dialect.terms import (
     FAILED,
     RecordValue,
@@ -21,8 +22,7 @@ from hammer2_proofs.engines.explorer.dialect.terms import (
     StateValue,
 )
 from hammer2_proofs.engines.explorer.layout import Layout, fields_of
-from hammer2_proofs.engines.smt.source import is_record
-from hammer2_spec.transition_system import Model
+from hammer2_proofs.smt.source import is_record
 
 
 def setup_vector(setup: Any) -> tuple[dict[str, int], list[int]]:  # noqa: ANN401  # of any model

@@ -4,7 +4,7 @@ import ast
 import re
 
 from hammer2_proofs.engines.explorer.dialect.terms import Scope
-from hammer2_proofs.engines.smt.source import is_record
+from hammer2_proofs.smt.source import is_record
 from hammer2_proofs.support.syntax_fields import Fields, unhandled
 
 SYNTAX: Fields = {

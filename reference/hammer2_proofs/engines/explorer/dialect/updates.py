@@ -9,11 +9,11 @@ import inspect
 from typing import NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_models.transition_system import replaced
 from hammer2_proofs.engines.explorer.dialect.loops import Loops
 from hammer2_proofs.engines.explorer.dialect.syntax import bound_names, mentions
 from hammer2_proofs.engines.explorer.dialect.terms import Scope
 from hammer2_proofs.engines.explorer.layout import FieldOverflow
-from hammer2_spec.transition_system import replaced
 
 
 class Store(NamedTuple):

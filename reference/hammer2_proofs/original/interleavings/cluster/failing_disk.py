@@ -9,6 +9,7 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.reference.disk import Disk, Image
 from hammer2_cluster.storage.tree.making import open_volume
 from hammer2_cluster.storage.tree.volume_header import confirmed_tid, generations
+from hammer2_proofs.common.aiming import Sort
 from hammer2_proofs.original.interleavings.cluster.striking import (
     Strike,
     Striker,
@@ -16,7 +17,6 @@ from hammer2_proofs.original.interleavings.cluster.striking import (
     failing_sync,
     failing_write,
 )
-from hammer2_proofs.support.aiming import Sort
 
 CRASH: Final = "crashes"
 CRASH_AFTERWARDS: Final = "crashes afterwards"

@@ -1,4 +1,4 @@
-"""A reference cluster whose steps must be steps of the proved protocol, ``hammer2_spec.replication.survival``.
+"""A reference cluster whose steps must be steps of the proved protocol, ``hammer2_models.replication.survival``.
 
 ``stored_in`` is the abstraction function: it turns the bytes of a disk into a promise and a version. ``PageRun`` then
 finds the protocol's steps for each change. A disk counts only while its master is mounted. A version that a master
@@ -23,11 +23,11 @@ from hammer2_cluster.storage.files.pfs import LABEL
 from hammer2_cluster.storage.tree.chains import dirhash
 from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
 from hammer2_cluster.storage.tree.promises import promised_in
+from hammer2_models.replication.survival import Epoch, Tid, is_majority
+from hammer2_proofs.common.promises import Violation, require
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.replication.survival.notation import shown
 from hammer2_proofs.replication.traces import Flushed, PageRun, Promised, Read, decision_of, tid_of
-from hammer2_proofs.support.promises import Violation, require
-from hammer2_spec.replication.survival import Epoch, Tid, is_majority
 from hammer2_spec.vocabulary import MAXCLUSTER, BrefFlag
 
 FOLLOWS: Final = "every_step_follows_the_proved_protocol"

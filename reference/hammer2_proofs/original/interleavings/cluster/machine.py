@@ -10,6 +10,7 @@ from hypothesis.stateful import initialize
 
 from hammer2_cluster.reference.arguments import check_number
 from hammer2_cluster.reference.cluster import MAX_MESSAGES
+from hammer2_proofs.common.aiming import Aim
 from hammer2_proofs.original.interleavings import coverage, invariants
 from hammer2_proofs.original.interleavings.bounds import CACHE, LINKS, Bounds, check_bounds
 from hammer2_proofs.original.interleavings.cluster.episodes import episodes_for, errors_in_a_transaction, healing
@@ -29,7 +30,6 @@ from hammer2_proofs.original.interleavings.cluster.trees.subject import TreeSubj
 from hammer2_proofs.original.interleavings.drawing import drawn_bounds
 from hammer2_proofs.original.interleavings.machine import Machine
 from hammer2_proofs.original.interleavings.subject import Content, Feature, Reply, Step
-from hammer2_proofs.support.aiming import Aim
 
 STEPS_PER_RUN: Final = 120
 """A random run begins nothing new after so many steps, because a long run is slow to shrink."""

@@ -13,6 +13,7 @@ from hammer2_cluster.reference.stepping import SteppedEngine
 from hammer2_cluster.replication.resynchronization.resync_worker import SynchronizationThread
 from hammer2_cluster.storage.tree.layout import RESERVED_BYTES
 from hammer2_cluster.storage.tree.volume_header import generations
+from hammer2_proofs.common.aiming import Aim, Subject
 from hammer2_proofs.original.interleavings.cluster.failing_disk import (
     CRASH,
     CRASH_AFTERWARDS,
@@ -26,7 +27,6 @@ from hammer2_proofs.original.interleavings.cluster.followed import FollowedClust
 from hammer2_proofs.original.interleavings.cluster.striking import FLIPS
 from hammer2_proofs.original.interleavings.invariants import Situation
 from hammer2_proofs.original.interleavings.subject import BALLAST, Observation, Step
-from hammer2_proofs.support.aiming import Aim, Subject
 
 _ENGINE: Final = Subject(("hammer2_cluster.",), tops={SteppedEngine.step.__code__})
 _MASTERS_WITH_A_SPARE: Final = 3

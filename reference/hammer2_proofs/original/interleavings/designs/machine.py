@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from hypothesis.stateful import initialize
 
 from hammer2_cluster.reference.arguments import check_number
+from hammer2_proofs.common.callbacks import with_callback_errors
 from hammer2_proofs.original.interleavings import invariants
 from hammer2_proofs.original.interleavings.bounds import EXTRAS, MAX_STEPS, Bounds, check_bounds
 from hammer2_proofs.original.interleavings.designs.catching_up import ResyncRounds, must_catch_up
@@ -36,7 +37,6 @@ from hammer2_proofs.original.interleavings.raising import (
 )
 from hammer2_proofs.original.interleavings.subject import Feature, Refusal, Step
 from hammer2_proofs.support.broken_rule import first_frames
-from hammer2_proofs.support.callbacks import with_callback_errors
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 Factory = Callable[[int], Implementation]

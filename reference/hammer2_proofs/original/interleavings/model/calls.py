@@ -5,12 +5,12 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_models.transition_system import replaced
 from hammer2_proofs.original.interleavings.invariants import violation
 from hammer2_proofs.original.interleavings.model.client import Client
 from hammer2_proofs.original.interleavings.model.memory import ErrorPlan, IoError, Memory
 from hammer2_proofs.original.interleavings.model.values import ChainValue, Holder, NodeValue, State, Version, World
 from hammer2_proofs.original.interleavings.subject import Answer
-from hammer2_spec.transition_system import replaced
 
 MAX_ERRORS_PER_CALL: Final = 2
 _HIDDEN: Final = NodeValue(False, Version(0, 0))

@@ -21,7 +21,7 @@ from hammer2_proofs.original.interleavings.model.memory import (
 from hammer2_proofs.original.interleavings.model.runner import CheckingRunner
 from hammer2_proofs.original.interleavings.model.values import DRAFT, Holder
 from hammer2_proofs.original.interleavings.subject import Answer, Reply
-from hammer2_spec.original.cluster_rules import is_locked
+from hammer2_spec.cluster_rules import is_locked
 from hammer2_spec.vocabulary import INODE_BYTES, KEY_MAX, BrefType, Lookup, Modify, PfsType, Resolve
 
 

@@ -1,9 +1,9 @@
 """The outbox of a soft master in the model. Its decisions are the functions of the specification."""
 
 from hammer2_cluster.reference import FILE_NAME
+from hammer2_models.replication import merging
+from hammer2_models.replication.merging import Verdict, Write
 from hammer2_proofs.original.interleavings.model.values import Batch, Version
-from hammer2_spec.replication import merging
-from hammer2_spec.replication.merging import Verdict, Write
 
 Outbox = tuple[Batch, ...]
 

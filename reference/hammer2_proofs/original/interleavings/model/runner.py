@@ -17,8 +17,8 @@ from hammer2_proofs.original.interleavings.model.memory import Memory
 from hammer2_proofs.original.interleavings.subject import Member, Vote
 from hammer2_proofs.original.operations.chain_model import inode_above
 from hammer2_proofs.original.operations.judge import ALWAYS
-from hammer2_spec.original import cluster_rules
-from hammer2_spec.original.semantics import semantics_of
+from hammer2_spec import cluster_rules
+from hammer2_spec.semantics import semantics_of
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, PfsType
 
 _EVEN_WITHOUT_A_FOCUS: Final = (*ALWAYS, cluster_rules.an_error_grants_no_access)

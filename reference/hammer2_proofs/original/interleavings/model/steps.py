@@ -5,6 +5,7 @@ from itertools import combinations
 from typing import Final
 
 from hammer2_cluster.core.outcomes import deref
+from hammer2_models.transition_system import replaced
 from hammer2_proofs.original.interleavings.model import merging
 from hammer2_proofs.original.interleavings.model.calls import Call, Calls, Outcome
 from hammer2_proofs.original.interleavings.model.client import Client, LockRoute, WriteRoute
@@ -27,7 +28,6 @@ from hammer2_proofs.original.interleavings.subject import (
     Step,
     majority_of,
 )
-from hammer2_spec.transition_system import replaced
 from hammer2_spec.vocabulary import ChainFlag, PfsType
 
 HARD_TYPES: Final = (PfsType.MASTER, PfsType.SLAVE)

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import click
 
 from hammer2_cluster.core.outcomes import deref
-from hammer2_cluster.core.program import python, quoted
+from hammer2_proofs.common.pieces import NotPassed, results_of
 from hammer2_proofs.engines.mutation.runner import cpu_seconds
 from hammer2_proofs.original.operations.hypotheses import asserting_hypotheses
 from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGRAMS
@@ -22,8 +22,8 @@ from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import REDUCTIONS, Faults, Result, Size, search
 from hammer2_proofs.original.operations.lateness.sequential import Program
 from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT, SAMPLE
+from hammer2_proofs.support.command_lines import python, quoted
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_proofs.support.pieces import NotPassed, results_of
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
 

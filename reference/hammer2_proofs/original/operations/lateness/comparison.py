@@ -25,8 +25,8 @@ from hammer2_proofs.original.operations.lateness.sequential import (
     trusted_nodes,
 )
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.quorum_rules import DECIDING_ALONE
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.quorum_rules import DECIDING_ALONE
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 
 ALL_OR_NOTHING: Final = ("create", "snapshot")

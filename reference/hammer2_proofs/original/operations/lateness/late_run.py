@@ -20,7 +20,7 @@ from hammer2_proofs.original.operations.caller import EDIT, FAILED, Call, Caller
 from hammer2_proofs.original.operations.lateness.late_programs import reconnect
 from hammer2_proofs.original.operations.lateness.sequential import Answer, Program
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import PfsType
 
 CLIENT: Final = "client"

@@ -21,7 +21,7 @@ from hammer2_proofs.original.operations.lateness.rewinding import RewindingRun
 from hammer2_proofs.original.operations.lateness.sequential import NO_EXCEPTION, Program, Record
 from hammer2_proofs.original.operations.lateness.worlds import LATE_WORLDS
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 
 REDUCTIONS: Final = (

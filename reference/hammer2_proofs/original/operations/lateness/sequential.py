@@ -15,8 +15,8 @@ from hammer2_proofs.original.operations.caller import Call, Caller
 from hammer2_proofs.original.operations.chain_model import WRITTEN_BY_OTHERS, Model, Node, inode_above
 from hammer2_proofs.original.operations.judge import Violation
 from hammer2_proofs.original.operations.search import World
-from hammer2_spec.original.quorum_rules import trusted_slots
-from hammer2_spec.original.semantics import Semantics
+from hammer2_spec.quorum_rules import trusted_slots
+from hammer2_spec.semantics import Semantics
 from hammer2_spec.vocabulary import BrefType, ChainFlag
 
 Program = Callable[[Caller], None]

@@ -2,11 +2,11 @@
 
 from typing import Final
 
+from hammer2_proofs.common.pieces import drawn_and_rest
 from hammer2_proofs.original.operations.lateness.late_programs import BOUNDED_SCAN, RETRY
 from hammer2_proofs.original.operations.lateness.late_run import Pace
 from hammer2_proofs.original.operations.lateness.schedules import Faults, Size
 from hammer2_proofs.original.operations.lateness.worlds import UNEVEN
-from hammer2_proofs.support.pieces import drawn_and_rest
 
 ONE_OF_EACH_KIND: Final = (
     "three masters, the last lacks a key",

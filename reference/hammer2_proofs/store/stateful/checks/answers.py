@@ -16,13 +16,13 @@ from hammer2_cluster.replication.errors import (
     TimedOutError,
     UnknownOutcomeError,
 )
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.checks.availability import Availability, Limit
 from hammer2_proofs.store.stateful.model import READ
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.thresholds import QUEUE_BYTES
 from hammer2_proofs.store.stateful.simulator.world import Call, World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("beside a healthy majority a call succeeds, and it ends within its timeout")
 LONGEST_CALL_SECONDS: Final = 40

@@ -16,7 +16,7 @@ from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.storage.tree import lock_order
 from hammer2_cluster.storage.tree.references import unaccounted
 from hammer2_cluster.storage.tree.volume import Volume
-from hammer2_proofs.support.promises import Promise
+from hammer2_proofs.common.promises import Promise
 
 PROMISE: Final = Promise("an engine changes its control state only by the protocol, and its nodes agree with it")
 _CHANGES: Final = ("attempt", "learn", "forget")

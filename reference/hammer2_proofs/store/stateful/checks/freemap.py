@@ -9,12 +9,12 @@ from typing import Final
 
 from hammer2_cluster.storage.device.crash import Write
 from hammer2_cluster.storage.tree.layout import NODE_OFFSET, ZONE_BYTES
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Version
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("the freemap counts exactly the references, and no block in use is overwritten")
 SHARING: Final = Promise("a new snapshot shares the tables that an earlier one has for the same files")

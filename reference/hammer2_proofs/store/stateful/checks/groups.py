@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from typing import Final
 
 from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.model import Change
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("small puts that wait together share a commit")
 

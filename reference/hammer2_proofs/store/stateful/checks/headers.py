@@ -12,12 +12,12 @@ from hammer2_cluster.storage.tree.blockref import GIVEN_UP_CHECK
 from hammer2_cluster.storage.tree.layout import HEADER_BYTES, HEADER_COUNT, NODE_OFFSET, PROMISE_OFFSET, header_offset
 from hammer2_cluster.storage.tree.promises import promised_in
 from hammer2_cluster.storage.tree.volume_header import VolumeHeader
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("a header follows its whole tree and the header before it, and a promise never goes back")
 

@@ -8,10 +8,10 @@ cannot make room for the last version, or have corruption in arbitrary blocks, a
 from collections.abc import Callable
 from typing import Final
 
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("once the faults have ended, every node catches up, and known damage is repaired")
 HEALING_SECONDS: Final = 120

@@ -11,10 +11,10 @@ from typing import Final
 
 from hammer2_cluster.core import timing
 from hammer2_cluster.store.network import messages as m
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.simulator.events import Exchange, Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("a node serves only the holder of its lock, and its stamp changes with its disk")
 

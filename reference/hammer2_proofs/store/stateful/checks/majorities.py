@@ -15,6 +15,7 @@ from hammer2_cluster.replication.errors import ClusterError
 from hammer2_cluster.storage.tree.promises import EPOCH_BITS
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.model import READ, Change
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version
 from hammer2_proofs.store.stateful.simulator.contents import Seen, read_all
@@ -22,7 +23,6 @@ from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.images import Image
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("every majority of the masters holds all that was acknowledged or read")
 

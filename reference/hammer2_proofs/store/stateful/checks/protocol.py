@@ -5,6 +5,7 @@ from typing import Final
 from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.storage.tree.inode_data import InodeData
 from hammer2_cluster.storage.tree.lineage import last_write
+from hammer2_models.replication.survival import Epoch
 from hammer2_proofs.replication.traces import (
     Flushed,
     Observation,
@@ -19,7 +20,6 @@ from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_spec.replication.survival import Epoch
 
 
 def _flushed(n: int, disk: Disk) -> Flushed:

@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 
 from hammer2_cluster.storage.device.crash import Write
 from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET, UNIT_BYTES
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.simulator.drives import Drive
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("writes arrive in order and without gaps, and no cache hides another client's write")
 SPARE_OFFSET: Final = PROMISE_OFFSET + 2 * UNIT_BYTES

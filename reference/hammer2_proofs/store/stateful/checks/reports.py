@@ -10,11 +10,11 @@ from typing import Final
 
 from hammer2_cluster.store.api.maintenance.repair import NodeReport
 from hammer2_cluster.store.api.monitoring.health import Status
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Disk, newest_on
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.thresholds import QUEUE_BYTES
 from hammer2_proofs.store.stateful.simulator.world import Call, World
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise("status, warnings, fsck and resync report every fault of the disks, and no other")
 _ROOMY_BYTES: Final = 5 << 16

@@ -12,13 +12,13 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from hammer2_cluster.storage.tree.lineage import last_write
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.model import shown_content
 from hammer2_proofs.store.stateful.simulator.audit import Version
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory, FaultKind
 from hammer2_proofs.store.stateful.simulator.process import Process
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 
 NEVER_VOTES: Final = Promise("a tid means the same files on a soft master as on the masters")
 READABLE: Final = Promise("a soft write stays readable until it is merged")

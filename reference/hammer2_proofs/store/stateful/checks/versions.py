@@ -11,11 +11,11 @@ from typing import Final
 from hammer2_cluster.storage.files import file_data
 from hammer2_cluster.storage.files.blocks import UNDER_WAY
 from hammer2_cluster.storage.tree.inode_data import InodeData
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.simulator.audit import Block, Version
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultHistory
 from hammer2_proofs.store.stateful.simulator.world import World
-from hammer2_proofs.support.promises import Promise
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE
 
 PROMISE: Final = Promise("a tid means the same content on every disk")

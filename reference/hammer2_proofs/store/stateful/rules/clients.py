@@ -21,10 +21,10 @@ from hammer2_cluster.runners.inline import Inline
 from hammer2_cluster.runners.simulated import Event
 from hammer2_cluster.storage.files.directory import lock_again
 from hammer2_cluster.storage.files.filesystem import Filesystem
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.checks.engine import EngineChecks
 from hammer2_proofs.store.stateful.model import Change, Model
 from hammer2_proofs.store.stateful.rules.reads import Read
-from hammer2_proofs.support.promises import require
 from hammer2_spec.vocabulary import Lookup
 
 CLIENTS: Final = (1, 2)

@@ -16,6 +16,7 @@ from hammer2_cluster.core import timing
 from hammer2_cluster.core.outcomes import deref
 from hammer2_cluster.storage.device.faults import Fault, Kind
 from hammer2_cluster.store.api.cluster import Cluster
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.checks.answers import is_refused
 from hammer2_proofs.store.stateful.rules.aiming import ANY_ACTIVITY, Aim
 from hammer2_proofs.store.stateful.rules.operations import Operations
@@ -25,7 +26,6 @@ from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_proofs.store.stateful.simulator.points import READS, Point
 from hammer2_proofs.store.stateful.simulator.process import Resource
 from hammer2_proofs.store.stateful.simulator.world import Call
-from hammer2_proofs.support.promises import require
 
 type Rule[Rules: Run, **Arguments] = Callable[Concatenate[Rules, Arguments], None]
 

@@ -17,6 +17,7 @@ from hammer2_cluster.storage.files.fsck import problems_of
 from hammer2_cluster.store.api.monitoring.health import Status
 from hammer2_cluster.store.api.opening import inspected
 from hammer2_cluster.store.api.storage.directory import Directory
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.checks.answers import is_refused
 from hammer2_proofs.store.stateful.rules.reads import Read
 from hammer2_proofs.store.stateful.rules.tampering import Tampering
@@ -24,7 +25,6 @@ from hammer2_proofs.store.stateful.simulator.contents import SOFT
 from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_proofs.store.stateful.simulator.thresholds import MAX_VIEWS
 from hammer2_proofs.store.stateful.simulator.world import Call
-from hammer2_proofs.support.promises import require
 
 _COMMAND_TIMEOUT: Final = 3.0
 

@@ -26,6 +26,8 @@ from hammer2_cluster.replication.failure.failures import Cause
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.directory import Directory
+from hammer2_models.replication.protocol.state import SEQUENCES
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.checks.groups import check_group, have_room_for_group
 from hammer2_proofs.store.stateful.model import READ, Change
 from hammer2_proofs.store.stateful.rules.clients import CLIENTS, Clients
@@ -37,8 +39,6 @@ from hammer2_proofs.store.stateful.simulator.deployment import in_turn
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultKind
 from hammer2_proofs.store.stateful.simulator.world import Call, Interrupted
-from hammer2_proofs.support.promises import require
-from hammer2_spec.replication.protocol.state import SEQUENCES
 
 _MAX_UNDECIDED: Final = 6
 """No further change begins beyond this many open or unknown requests, because the model tracks all their orders."""

@@ -11,13 +11,13 @@ from typing import Final
 
 import hammer2_cluster
 from hammer2_cluster.replication.errors import NoQuorumError, TimedOutError, UnknownOutcomeError
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.checks.availability import Limit
 from hammer2_proofs.store.stateful.rules.faults import Faults, unless_restored
 from hammer2_proofs.store.stateful.rules.reads import Read
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import AFTERMATH_SECONDS
 from hammer2_proofs.store.stateful.simulator.world import Call
-from hammer2_proofs.support.promises import Promise
 
 PROMISE: Final = Promise(
     "a call that waits for a quorum gets its answer once a healthy majority is back, unless another client writes first"

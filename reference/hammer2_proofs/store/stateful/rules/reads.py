@@ -11,10 +11,10 @@ from typing import Final, NamedTuple
 from hammer2_cluster.core import host
 from hammer2_cluster.replication.errors import DamagedError, NotFoundError
 from hammer2_cluster.store.api.reader import Reader
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.model import Contents, shown_content
 from hammer2_proofs.store.stateful.rules.streams import Consumer
 from hammer2_proofs.store.stateful.simulator.contents import RECOVERED, SOFT
-from hammer2_proofs.support.promises import require
 
 METHODS: Final = ("get", "download", "size", "listing", "names", "snapshots")
 

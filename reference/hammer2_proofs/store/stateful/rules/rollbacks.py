@@ -15,9 +15,9 @@ from hammer2_cluster.storage.tree.layout import HEADER_BYTES
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.rules.operations import Operations
 from hammer2_proofs.store.stateful.simulator.images import Image
-from hammer2_proofs.support.promises import Promise
 
 LOST_HEADERS: Final = Promise("a disk that has lost its newest headers gives no answer")
 OWN_WRITES: Final = Promise("one restored image rolls back no write that was acknowledged to the reader")

@@ -16,12 +16,12 @@ from hammer2_cluster.replication.errors import (
 )
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.soft import SoftMember
+from hammer2_proofs.common.promises import Promise
 from hammer2_proofs.store.stateful.checks.soft_files import Outcome
 from hammer2_proofs.store.stateful.rules.run import Run
 from hammer2_proofs.store.stateful.simulator.contents import SOFT, data_of
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.world import Call, Interrupted
-from hammer2_proofs.support.promises import Promise
 
 SOFT_NAMES: Final = (f"{SOFT}a", f"{SOFT}b")
 AVAILABLE: Final = Promise("a healthy soft master serves its calls without any master")

@@ -18,6 +18,7 @@ from hammer2_cluster.storage.tree.volume_header import NOTHING_CONFIRMED
 from hammer2_cluster.store.api.client.connection import Connection, peek
 from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.storage.media import Devices
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.checks.majorities import mount_cold
 from hammer2_proofs.store.stateful.rules.faults import Faults
 from hammer2_proofs.store.stateful.rules.tolerance import Damage
@@ -25,7 +26,6 @@ from hammer2_proofs.store.stateful.simulator.audit import Disk
 from hammer2_proofs.store.stateful.simulator.contents import markers_of
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.simulator.history import FaultKind
-from hammer2_proofs.support.promises import require
 from hammer2_spec.vocabulary import BrefType
 
 ZONES: Final = ("header", "reserved", "tree", "directory")

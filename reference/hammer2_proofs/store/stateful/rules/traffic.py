@@ -17,11 +17,11 @@ from hammer2_cluster.storage.device.queued import QueuedDevice, wait_for_queues
 from hammer2_cluster.storage.tree.layout import UNIT_BYTES
 from hammer2_cluster.store.api.client.connection import Connection
 from hammer2_cluster.store.api.cluster import Cluster
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.checks.queues import SPARE_OFFSET, Entry
 from hammer2_proofs.store.stateful.rules.run import Run
 from hammer2_proofs.store.stateful.simulator.deployment import in_turn
 from hammer2_proofs.store.stateful.simulator.world import Call
-from hammer2_proofs.support.promises import require
 
 
 def _entry_on(device: Device) -> Entry | None:

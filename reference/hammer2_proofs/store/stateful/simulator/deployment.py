@@ -27,6 +27,7 @@ from hammer2_cluster.store.api.cluster import Cluster
 from hammer2_cluster.store.api.opening import watch
 from hammer2_cluster.store.api.storage.directory import Directory
 from hammer2_cluster.store.network.node import ServedNode
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.simulator.drives import Drive, Drives
 from hammer2_proofs.store.stateful.simulator.events import Events, Exchange
 from hammer2_proofs.store.stateful.simulator.images import Image
@@ -35,7 +36,6 @@ from hammer2_proofs.store.stateful.simulator.points import REQUESTS
 from hammer2_proofs.store.stateful.simulator.primitives import Queue
 from hammer2_proofs.store.stateful.simulator.process import Process
 from hammer2_proofs.store.stateful.simulator.scheduler import Scheduler
-from hammer2_proofs.support.promises import require
 
 LAYOUTS: Final = ("local", "network", "mixed")
 """Where the images are: in the client's directory, at served nodes, or both. Local images admit only one client."""

@@ -14,7 +14,7 @@ from greenlet import getcurrent, greenlet
 
 from hammer2_cluster.core import host
 from hammer2_cluster.core.deadline import never
-from hammer2_proofs.support.promises import Violation
+from hammer2_proofs.common.promises import Violation
 
 MAX_TURNS: Final = 300_000
 """Threads that take more turns within one wait of the simulation are in a livelock."""

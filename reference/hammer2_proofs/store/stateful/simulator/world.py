@@ -19,6 +19,7 @@ from hammer2_cluster.replication.errors import ClusterError
 from hammer2_cluster.replication.state.actions import Action
 from hammer2_cluster.replication.state.control import Control
 from hammer2_cluster.store.api.cluster import Cluster
+from hammer2_proofs.common.promises import require
 from hammer2_proofs.store.stateful.model import Change, Model
 from hammer2_proofs.store.stateful.simulator.audit import Disk, Version, newest_on
 from hammer2_proofs.store.stateful.simulator.contents import SIZE, aged_images, first_contents, first_images, records
@@ -26,7 +27,6 @@ from hammer2_proofs.store.stateful.simulator.deployment import LONGEST_SECONDS, 
 from hammer2_proofs.store.stateful.simulator.drives import Fuse
 from hammer2_proofs.store.stateful.simulator.process import Process
 from hammer2_proofs.store.stateful.simulator.thresholds import applied, draw_thresholds
-from hammer2_proofs.support.promises import require
 from hammer2_spec.vocabulary import PfsType
 
 _FIRST_ACTIONS_OF_A_WRITE: Final = (Action.BEGIN, Action.BEGIN_AGAIN, Action.BEGIN_REPLACEMENT)

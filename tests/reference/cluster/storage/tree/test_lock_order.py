@@ -18,7 +18,7 @@ from hammer2_cluster.runners.node import Errand, Node, Suspended, suspended
 from hammer2_cluster.runners.simulated import Event, Stuck
 from hammer2_cluster.storage.tree.chain import StoredChain
 from hammer2_cluster.storage.tree.lock_order import OutOfOrder
-from hammer2_spec.original.semantics import REPAIRED, SEED, Semantics, describe
+from hammer2_spec.semantics import REPAIRED, SEED, Semantics, describe
 from hammer2_spec.vocabulary import DIRHASH_VISIBLE, KEY_MAX, BrefType, ClusterFlag, Lookup, PfsType, Resolve
 from tests.support.cluster_kit import Cluster as Sessions
 from tests.support.sim_kit import World

@@ -21,7 +21,7 @@ from hammer2_cluster.store.api.storage.media import Devices
 from hammer2_proofs.store.stateful.simulator.contents import first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment
 from hammer2_spec.vocabulary import PfsType
-from tests.cluster.store.api.test_descent import new_store, put, require_left_out, require_refusal
+from tests.reference.cluster.store.api.test_descent import new_store, put, require_left_out, require_refusal
 from tests.support.recovery_kit import opened
 from tests.support.soft_kit import copy_of, seeded_host
 

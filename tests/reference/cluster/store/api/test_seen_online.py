@@ -15,7 +15,7 @@ from hammer2_proofs.store.stateful.simulator.contents import first_images
 from hammer2_proofs.store.stateful.simulator.deployment import Deployment
 from hammer2_proofs.store.stateful.simulator.equal_crcs import with_own_crcs
 from hammer2_spec.vocabulary import PfsType
-from tests.cluster.store.api.test_soft_members import put_as_another_program
+from tests.reference.cluster.store.api.test_soft_members import put_as_another_program
 from tests.support.recovery_kit import data
 
 pytestmark = pytest.mark.slow

@@ -10,7 +10,7 @@ from random import Random
 PRELUDE = """
 from enum import IntEnum, IntFlag
 from typing import NamedTuple
-from hammer2_spec.transition_system import replaced
+from hammer2_models.transition_system import replaced
 
 LIMIT = 5
 

@@ -13,18 +13,9 @@ import llvmlite.binding as llvm
 import numpy as np
 import pytest
 
-from hammer2_proofs.engines.explorer import compiler, machine, progress
-from hammer2_proofs.engines.explorer import search as searching
-from hammer2_proofs.engines.explorer.generate import FIRST, SECOND, SEED, Kernels, mix, pack_text
-from hammer2_proofs.engines.explorer.layout import FieldOverflow, Layout
-from hammer2_proofs.engines.explorer.machine_code import emitting, expressions, language, statements
-from hammer2_proofs.engines.explorer.report import traces
-from hammer2_proofs.engines.explorer.search import search
-from hammer2_proofs.engines.explorer.trace import trace_to
-from hammer2_proofs.replication.protocol.models import MODELS, build
-from hammer2_spec.replication.protocol.inductive import no_number_is_negative
-from hammer2_spec.replication.protocol.reading import has_new_write
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol.inductive import no_number_is_negative
+from hammer2_models.replication.protocol.reading import has_new_write
+from hammer2_models.replication.protocol.state import (
     SEQUENCES,
     Client,
     Phase,
@@ -37,8 +28,20 @@ from hammer2_spec.replication.protocol.state import (
     replies,
     without_replies,
 )
-from hammer2_spec.transition_system import Action, Model, StepInvariant, name_in_words, replaced
-from tests.proofs.replication.protocol.test_tree_resync import end_pass_without_a_flush, lose_source_after_a_later_write
+from hammer2_models.transition_system import Action, Model, StepInvariant, name_in_words, replaced
+from hammer2_proofs.engines.explorer import compiler, machine, progress
+from hammer2_proofs.engines.explorer import search as searching
+from hammer2_proofs.engines.explorer.generate import FIRST, SECOND, SEED, Kernels, mix, pack_text
+from hammer2_proofs.engines.explorer.layout import FieldOverflow, Layout
+from hammer2_proofs.engines.explorer.machine_code import emitting, expressions, language, statements
+from hammer2_proofs.engines.explorer.report import traces
+from hammer2_proofs.engines.explorer.search import search
+from hammer2_proofs.engines.explorer.trace import trace_to
+from hammer2_proofs.replication.protocol.models import MODELS, build
+from tests.reference.proofs.replication.protocol.test_tree_resync import (
+    end_pass_without_a_flush,
+    lose_source_after_a_later_write,
+)
 from tests.support import naive_search
 from tests.support.naive_search import Reference
 

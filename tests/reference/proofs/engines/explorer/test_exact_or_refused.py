@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer import progress
 from hammer2_proofs.engines.explorer.dialect.terms import NotInDialect
 from hammer2_proofs.engines.explorer.layout import FieldOverflow
 from hammer2_proofs.engines.explorer.search import search
-from hammer2_spec.transition_system import Model
-from tests.proofs.engines.explorer.test_generated_models import model_of
+from tests.reference.proofs.engines.explorer.test_generated_models import model_of
 
 MEMORY = 2**20
 HELPERS = """

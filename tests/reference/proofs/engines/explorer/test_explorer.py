@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import pytest
 from click.testing import CliRunner
 
-from hammer2_cluster.core.program import program
+from hammer2_models.transition_system import Action, Model, StepInvariant, replaced
 from hammer2_oracle.cli.commands.explore import explore
 from hammer2_proofs.engines.explorer import calibration, machine, progress
 from hammer2_proofs.engines.explorer.dialect.terms import NotInDialect
@@ -25,7 +25,7 @@ from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import Found, Progress, search
 from hammer2_proofs.replication.protocol.models import build
-from hammer2_spec.transition_system import Action, Model, StepInvariant, replaced
+from hammer2_proofs.support.command_lines import program
 from tests.support import naive_search
 from tests.support.toolchain_kit import needs_a_memory_limit
 

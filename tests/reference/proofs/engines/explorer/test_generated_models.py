@@ -10,14 +10,14 @@ import pytest
 from hypothesis import Phase, given, reject, seed, settings
 from hypothesis import strategies as st
 
+from hammer2_models.transition_system import Action, Model
 from hammer2_proofs.engines.explorer.dialect.terms import NotInDialect
 from hammer2_proofs.engines.explorer.layout import FieldOverflow, Layout
 from hammer2_proofs.engines.explorer.machine import Machine
 from hammer2_proofs.engines.explorer.translate import Translator
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_proofs.engines.smt.source import load
-from hammer2_spec.transition_system import Action, Model
-from tests.proofs.engines.explorer.model_grammar import PRELUDE, Derivation
+from hammer2_proofs.smt.source import load
+from tests.reference.proofs.engines.explorer.model_grammar import PRELUDE, Derivation
 
 pytestmark = pytest.mark.slow
 

@@ -8,14 +8,14 @@ from typing import Any, NamedTuple
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.replication.protocol.state import UNLIMITED
+from hammer2_models.transition_system import Action, Model, replaced
 from hammer2_oracle.cli import main
 from hammer2_oracle.cli.commands.explore import explore
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.search import indices, search
 from hammer2_proofs.engines.explorer.trace import Trace
 from hammer2_proofs.replication.protocol.models import build
-from hammer2_spec.replication.protocol.state import UNLIMITED
-from hammer2_spec.transition_system import Action, Model, replaced
 from tests.support.optional_packages import needs_packages
 
 STARVED = [

@@ -5,20 +5,21 @@ import inspect
 
 import pytest
 
+from hammer2_models.replication.snapshots import may_do_without
 from hammer2_proofs.engines.mutation.injection import Edit, edited_text, injected, read_bugs
 from hammer2_proofs.engines.mutation.pieces import replace_piece
-from hammer2_proofs.engines.smt.source import source_of
-from hammer2_spec.replication.snapshots import may_do_without
+from hammer2_proofs.smt.source import source_of
+from hammer2_proofs.support.paths import HOMES
 from tests.support.bug_kit import BUGS
 from tests.support.paths import ROOT
 
 LISTS = [
     file
-    for folder in ("spec", "impl", "proofs", "oracle", "tools", "data", "tests")
+    for folder in (*HOMES, "tools", "data", "tests")
     for file in sorted((ROOT / folder).rglob("*.toml"))
     if "\nedits = " in file.read_text(encoding="utf-8")
 ]
-RULES = "hammer2_spec.replication.snapshots"
+RULES = "hammer2_models.replication.snapshots"
 ONE_HOLDER_IS_ENOUGH = Edit(f"{RULES}:may_do_without", "2 * holders > masters", "holders > 0")
 SOURCE = """
 def put(name, is_made):
@@ -95,6 +96,6 @@ def test_every_listed_bug_applies(file, subtests):
 
 
 def test_every_bug_of_the_interleavings_names_a_test_that_takes_it():
-    files = (ROOT / "tests" / "proofs" / "original" / "interleavings").glob("*.py")
+    files = (ROOT / "tests" / "reference" / "proofs" / "original" / "interleavings").glob("*.py")
     tests = "".join(file.read_text(encoding="utf-8") for file in files)
     assert [name for name, bug in BUGS.items() if f"@with_each_of_its_bugs\ndef {bug.check}(" not in tests] == []

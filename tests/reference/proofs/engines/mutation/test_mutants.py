@@ -11,10 +11,10 @@ import pytest
 
 from hammer2_cluster.original import accessors, data, resolve
 from hammer2_proofs.engines.mutation.mutants import Mutant, load, mutate
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_spec.original.decision.configuration import Configuration, Slot
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import Configuration, Slot
 from tests.support.marks import first_in_ci
 
 ONE_MASTER = Configuration((Slot(True, PfsType.MASTER, 6, 0),), 1, None, 0)
@@ -84,7 +84,7 @@ def test_enum_members_are_substituted_for_each_other(mutated: Callable[[str], li
 
 def test_fields_and_arguments_of_the_same_type_are_swapped(mutated: Callable[[str], list[Mutant]]) -> None:
     text = (
-        "from hammer2_spec.original.decision.configuration import Quorum\n"
+        "from hammer2_spec.vote.configuration import Quorum\n"
         "def f(agreed: Quorum, n: int):\n"
         "    return Quorum(agreed.tid, n, agreed.nmasters, agreed.reached)\n"
     )

@@ -11,15 +11,15 @@ import pytest
 import z3
 
 import hammer2_cluster.original.resolve
-from hammer2_proofs.engines.smt.obligations import Status, discharge
-from hammer2_proofs.engines.smt.source import load
-from hammer2_proofs.engines.smt.values import conjunction
 from hammer2_proofs.original.decision import equivalence
-from hammer2_proofs.original.decision.inputs import any_configuration
+from hammer2_proofs.quorum.inputs import any_configuration
+from hammer2_proofs.smt.obligations import Status, discharge
+from hammer2_proofs.smt.source import load
+from hammer2_proofs.smt.values import conjunction
 from hammer2_proofs.support.words import counted
-from hammer2_spec.original.decision.configuration import FOREIGN, Configuration, Slot, validate
-from hammer2_spec.original.semantics import RESOLVE_REPAIRS, Semantics
+from hammer2_spec.semantics import RESOLVE_REPAIRS, Semantics
 from hammer2_spec.vocabulary import MAXCLUSTER
+from hammer2_spec.vote.configuration import FOREIGN, Configuration, Slot, validate
 
 TEXT = Path(hammer2_cluster.original.resolve.__file__).read_text()
 

@@ -6,18 +6,19 @@ import pytest
 
 from hammer2_cluster.original import checked, resolve
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import Status, discharge
-from hammer2_proofs.engines.smt.values import Members
-from hammer2_proofs.original.decision import completeness, equivalence, matrix, sizes
-from hammer2_proofs.original.decision.counting import Counts
-from hammer2_proofs.original.decision.inputs import any_configuration
+from hammer2_proofs.original.decision import equivalence, matrix
 from hammer2_proofs.original.decision.property_proofs import obligations
-from hammer2_spec.original.decision import resolve as specification
-from hammer2_spec.original.decision.configuration import Configuration, Outcome
-from hammer2_spec.original.decision.properties import PROPERTIES
-from hammer2_spec.original.decision.resolve import votes_at
-from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
+from hammer2_proofs.quorum import completeness, sizes
+from hammer2_proofs.quorum.counting import Counts
+from hammer2_proofs.quorum.inputs import any_configuration
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Status, discharge
+from hammer2_proofs.smt.values import Members
+from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics
+from hammer2_spec.vote import resolve as specification
+from hammer2_spec.vote.configuration import Configuration, Outcome
+from hammer2_spec.vote.properties import PROPERTIES
+from hammer2_spec.vote.resolve import votes_at
 
 ENDS = PROPERTIES[0]
 

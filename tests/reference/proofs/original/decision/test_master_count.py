@@ -6,11 +6,11 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_oracle.cli import main
-from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.original.decision import master_count
 from hammer2_proofs.original.decision.property_proofs import Search
-from hammer2_spec.original.decision.master_count import INTERSECTION
-from hammer2_spec.original.semantics import all_but
+from hammer2_proofs.smt.obligations import Status, discharge
+from hammer2_spec.semantics import all_but
+from hammer2_spec.vote.master_count import INTERSECTION
 
 
 @pytest.mark.parametrize(

@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from hammer2_proofs.engines.mutation.injection import Edit, injected
-from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.original.decision import matrix, symmetry
 from hammer2_proofs.original.decision.property_proofs import PropertyStatus, proved
-from hammer2_spec.original.decision.properties import PROPERTIES
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_proofs.smt.obligations import Status, discharge
+from hammer2_spec.semantics import REPAIRED
+from hammer2_spec.vote.properties import PROPERTIES
 
 pytestmark = pytest.mark.slow
 [ADDED] = (prop for prop in PROPERTIES if prop.name == "an_added_slave_takes_nothing_away")

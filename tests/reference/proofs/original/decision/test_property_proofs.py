@@ -12,12 +12,8 @@ from click.testing import CliRunner
 
 import properties
 from hammer2_cluster.original import resolve as reference
-from hammer2_proofs.engines.smt.lift import Lifter
-from hammer2_proofs.engines.smt.obligations import Obligation, Status, discharge
-from hammer2_proofs.engines.smt.values import Optional, Truth, count, equal, negation
-from hammer2_proofs.original.decision import completeness, counting, matrix, sizes, stored_matrix, symmetry
+from hammer2_proofs.original.decision import matrix, stored_matrix, symmetry
 from hammer2_proofs.original.decision.examples import Example, judge
-from hammer2_proofs.original.decision.inputs import any_configuration, any_verdict
 from hammer2_proofs.original.decision.property_proofs import (
     PropertyStatus,
     Search,
@@ -25,11 +21,16 @@ from hammer2_proofs.original.decision.property_proofs import (
     obligations,
     proved,
 )
-from hammer2_proofs.original.decision.questions import question
-from hammer2_spec.original.decision.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
-from hammer2_spec.original.decision.properties import PROPERTIES, AnyProperty, PairProperty, Property
-from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, parse
+from hammer2_proofs.quorum import completeness, counting, sizes
+from hammer2_proofs.quorum.inputs import any_configuration, any_verdict
+from hammer2_proofs.quorum.questions import question
+from hammer2_proofs.smt.lift import Lifter
+from hammer2_proofs.smt.obligations import Obligation, Status, discharge
+from hammer2_proofs.smt.values import Optional, Truth, count, equal, negation
+from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, parse
 from hammer2_spec.vocabulary import PfsType
+from hammer2_spec.vote.configuration import ABSENT, Configuration, Outcome, Slot, Verdict
+from hammer2_spec.vote.properties import PROPERTIES, AnyProperty, PairProperty, Property
 
 NAMED = {prop.name: prop for prop in PROPERTIES}
 MASTER = Slot(True, PfsType.MASTER, 0, 0)
@@ -74,7 +75,7 @@ def test_loop_that_can_assert_is_not_a_fold() -> None:
     ],
 )
 def test_original_is_refuted_by_the_smallest_example(name: str, smallest: str) -> None:
-    from hammer2_spec.original.decision.notation import format_slot
+    from hammer2_spec.vote.notation import format_slot
 
     example = Search(NAMED[name], SEED).smallest()
     assert example is not None

@@ -16,10 +16,11 @@ import pytest
 
 from hammer2_cluster.original.resolve import resolve
 from hammer2_oracle.testing import DecisionMachine
+from hammer2_proofs.common.callbacks import with_callback_errors
 from hammer2_proofs.original.interleavings import Refused, check_implementation
-from hammer2_proofs.support.callbacks import with_callback_errors
-from tests.proofs.original.interleavings.test_exceptions import both_ways, design_with, rules_in, search
-from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
+from tests.reference.proofs.original.interleavings.test_exceptions import both_ways, design_with, rules_in, search
+from tests.reference.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
+from tests.support.paths import ROOT
 
 pytestmark = pytest.mark.slow
 
@@ -152,9 +153,9 @@ def test_a_search_needs_no_writable_directory(read_only, tmp_path, monkeypatch):
 
 ABORTING = f"""
 import os, resource, sys
-sys.path.insert(0, {str(Path(__file__).parents[4])!r})
+sys.path.insert(0, {str(ROOT)!r})
 resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
-from tests.proofs.original.interleavings.test_implementation import Plain, check_implementation
+from tests.reference.proofs.original.interleavings.test_implementation import Plain, check_implementation
 
 class Design(Plain):
     def reconnect(self, node):

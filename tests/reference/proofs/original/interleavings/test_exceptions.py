@@ -12,7 +12,7 @@ from hypothesis import Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
-from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
+from tests.reference.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ from itertools import count
 import pytest
 
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
-from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
+from tests.reference.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
 
 
 class NeedsEveryNodeAfterALostQuorum(Plain):

@@ -10,7 +10,7 @@ import pytest
 from examples.paxos.test_paxos import Paxos
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
 from hammer2_proofs.original.interleavings.designs.injector import Injector
-from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, OffersEverything, Plain
+from tests.reference.proofs.original.interleavings.test_implementation import PLAIN_GAPS, OffersEverything, Plain
 from tests.support.marks import first_in_ci
 
 KINDS = {"partition", "loss", "delay", "repeat", "crash"}

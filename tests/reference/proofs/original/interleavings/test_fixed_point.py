@@ -16,7 +16,7 @@ from hammer2_proofs.original.interleavings.fixed_point import (
     explore,
 )
 from hammer2_proofs.original.interleavings.model.values import ChainValue, ClusterValue, World
-from hammer2_spec.original.semantics import REPAIRED, repairs_of
+from hammer2_spec.semantics import REPAIRED, repairs_of
 from tests.support.bug_kit import A_MASTER_AHEAD_IS_BELIEVED, HALF_IS_A_QUORUM, with_each_of_its_bugs
 from tests.support.paths import ROOT
 

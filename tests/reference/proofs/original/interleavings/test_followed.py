@@ -17,7 +17,7 @@ from hammer2_proofs.original.interleavings.cluster.interface.elements import sup
 from hammer2_proofs.original.interleavings.cluster.retries import RESUMES
 from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_spec.original.effects.modifying import PFS_FSID
+from hammer2_spec.effects.modifying import PFS_FSID
 from tests.support.trace_kit import audit
 
 REPLICATION = "hammer2_cluster.replication"

@@ -7,8 +7,8 @@ import pytest
 
 from hammer2_proofs.original.interleavings import UndecidedError, check_implementation
 from hammer2_proofs.original.interleavings.designs import search_clock
-from tests.proofs.original.interleavings.test_exceptions import both_ways, design_with, search
-from tests.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
+from tests.reference.proofs.original.interleavings.test_exceptions import both_ways, design_with, search
+from tests.reference.proofs.original.interleavings.test_implementation import PLAIN_GAPS, Plain
 
 pytestmark = pytest.mark.slow
 

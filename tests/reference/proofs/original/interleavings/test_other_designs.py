@@ -4,7 +4,7 @@ import pytest
 
 from hammer2_cluster import UnknownOutcomeError
 from hammer2_proofs.original.interleavings import Bounds, ImplementationMachine, Refused, check_implementation
-from tests.proofs.original.interleavings.test_implementation import WITHOUT_FAULTS
+from tests.reference.proofs.original.interleavings.test_implementation import WITHOUT_FAULTS
 
 
 class Ballots:

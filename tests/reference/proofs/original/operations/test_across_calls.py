@@ -23,7 +23,7 @@ from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, World, cases, search
 from hammer2_proofs.original.operations.sequences import FIRST, SCAN_IS_SERVED, SECOND, Bounds
-from hammer2_spec.original.semantics import REPAIRED, all_but
+from hammer2_spec.semantics import REPAIRED, all_but
 from hammer2_spec.vocabulary import CHAIN_DAMAGED, KEY_MAX, BrefType, ClusterFlag, Error, Lookup
 
 THREE, SLAVE, SOFT, TWO_SOFT, _, SUPER_ROOT, NO_PFS = sequences.WORLDS

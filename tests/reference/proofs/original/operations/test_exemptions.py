@@ -16,7 +16,7 @@ from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, cases, search
 from hammer2_proofs.original.votes import comparison
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
+from hammer2_spec.semantics import ACROSS_CALLS, REPAIRED, all_but
 
 TO_MARK = "hammer2_cluster.original.votes:to_mark", "nodes - took if took else touched"
 

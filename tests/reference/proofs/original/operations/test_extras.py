@@ -13,7 +13,7 @@ from hammer2_proofs.original.operations.lateness import schedules, sizes
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Coverage, cases, search
 from hammer2_proofs.original.votes.comparison import first_failure
-from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.semantics import REPAIRED, SEED
 
 PACKAGE = Path(original.__file__).parent
 NARROWED = "hammer2_cluster.original.as_of:narrowed"

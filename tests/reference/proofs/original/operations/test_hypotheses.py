@@ -3,15 +3,15 @@
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.votes.situation import Call
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import extras, hypotheses
 from hammer2_proofs.original.operations.lateness.__main__ import main
 from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGRAMS
 from hammer2_proofs.original.operations.lateness.schedules import Size, search
 from hammer2_proofs.original.operations.search import Coverage
-from hammer2_spec.original.votes.situation import Call
 
-TERMS = "hammer2_spec.original.votes.terms"
+TERMS = "hammer2_models.votes.terms"
 
 
 @pytest.mark.parametrize(

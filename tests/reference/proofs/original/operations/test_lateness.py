@@ -20,7 +20,7 @@ from hammer2_proofs.original.operations.lateness.sizes import DEEP, DEFAULT
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.votes.comparison import RUNS, first_failure
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
+from hammer2_spec.semantics import ACROSS_CALLS, REPAIRED, all_but
 
 BUGS = read_bugs(Path(__file__).with_name("late_bugs.toml"))
 

@@ -19,7 +19,7 @@ from hammer2_cluster.original.snapshot import snapshot
 from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.search import Script
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import BrefType, ChainFlag, ClusterFlag, Resolve
 
 TOP = object()

@@ -20,6 +20,7 @@ from hammer2_cluster.original.runner import Runner
 from hammer2_oracle.operations.kind import KIND, STORED, decode
 from hammer2_oracle.operations.record import OPERATIONS, Trace
 from hammer2_oracle.operations.replay import check_trace
+from hammer2_proofs.common.backend import BACKEND
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.original.operations import __main__ as run_all
 from hammer2_proofs.original.operations import search as search_module
@@ -30,9 +31,8 @@ from hammer2_proofs.original.operations.judge import LoggingRunner
 from hammer2_proofs.original.operations.machine import OperationsMachine
 from hammer2_proofs.original.operations.programs import PROGRAMS, WORLDS
 from hammer2_proofs.original.operations.search import Case, Coverage, Script, cases, search
-from hammer2_proofs.support.backend import BACKEND
-from hammer2_spec.original.findings import FINDINGS
-from hammer2_spec.original.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, all_but
+from hammer2_spec.findings import FINDINGS
+from hammer2_spec.semantics import REPAIRED, RESOLVE_REPAIRS, SEED, Semantics, all_but
 from hammer2_spec.vocabulary import BrefType, ClusterFlag, Resolve
 
 ONLY_A_RESULT = {"reported_delete"}

@@ -13,7 +13,7 @@ from hammer2_proofs.original.operations.lateness.late_run import LateRun
 from hammer2_proofs.original.operations.lateness.schedules import Faults, PlannedSchedule, Size, run_once, search
 from hammer2_proofs.original.operations.lateness.sequential import facts_of
 from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 
 SMALL = Size("three masters", calls=1, faults=1, kinds=Faults.OF_NODES | Faults.CANCELLATIONS)
 

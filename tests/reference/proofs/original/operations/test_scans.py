@@ -8,8 +8,8 @@ from hammer2_proofs.original.operations.chain_model import NodeSpec
 from hammer2_proofs.original.operations.client import Client
 from hammer2_proofs.original.operations.lateness.late_run import LateRun, Pace, Slow
 from hammer2_proofs.original.operations.search import Script, World
-from hammer2_spec.original.cluster_rules import chains_of
-from hammer2_spec.original.semantics import ACROSS_CALLS, REPAIRED, all_but
+from hammer2_spec.cluster_rules import chains_of
+from hammer2_spec.semantics import ACROSS_CALLS, REPAIRED, all_but
 from hammer2_spec.vocabulary import KEY_MAX, Error, Lookup
 
 SLOW = [Slow(()), *(Slow((node,), pace) for node in range(3) for pace in Pace)]

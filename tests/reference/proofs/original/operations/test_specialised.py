@@ -13,7 +13,7 @@ from hammer2_proofs.engines.mutation.mutants import mutate
 from hammer2_proofs.original.operations.probes import modules, run_instead
 from hammer2_proofs.original.operations.specialised import Code
 from hammer2_proofs.support.isolation import in_subprocess
-from hammer2_spec.original.semantics import REPAIRED, SEED
+from hammer2_spec.semantics import REPAIRED, SEED
 from tests.support.paths import ROOT
 
 GOLDEN = ROOT / "data" / "golden" / "traces-public.jsonl.xz"

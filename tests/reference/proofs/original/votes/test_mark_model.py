@@ -6,7 +6,7 @@ from hammer2_cluster.original.marks import Effect, Progress
 from hammer2_cluster.original.objects import Cluster, Pfs
 from hammer2_cluster.original.sequential import Sequential
 from hammer2_proofs.original.votes.mark_model import Write, marks_at_the_return, marks_in_the_end
-from hammer2_spec.original.semantics import REPAIRED
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 
 SLOTS = range(3)

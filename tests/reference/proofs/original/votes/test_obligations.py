@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
+from hammer2_models.votes.properties import PROPERTIES
 from hammer2_proofs import proving
+from hammer2_proofs.common.pieces import NotPassed
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
-from hammer2_proofs.engines.smt.obligations import NotReproduced, Status, discharge
 from hammer2_proofs.original.votes import obligations as module
 from hammer2_proofs.original.votes.__main__ import prove_group
 from hammer2_proofs.original.votes.obligations import counterexample, obligations, of_size
-from hammer2_proofs.support.pieces import NotPassed
-from hammer2_spec.original.semantics import REPAIRED, SEED
-from hammer2_spec.original.votes.properties import PROPERTIES
+from hammer2_proofs.smt.obligations import NotReproduced, Status, discharge
+from hammer2_spec.semantics import REPAIRED, SEED
 from tests.support.marks import first_in_ci
 
 BUGS = read_bugs(Path(__file__).with_name("property_bugs.toml"))

@@ -7,15 +7,15 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.votes.situation import Call, End
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
-from hammer2_proofs.engines.smt.obligations import Obligation
 from hammer2_proofs.original.votes import __main__ as step
 from hammer2_proofs.original.votes import comparison
 from hammer2_proofs.original.votes.comparison import ARGUMENTS, OUTLINE, first_failure
 from hammer2_proofs.original.votes.drawing import situations
 from hammer2_proofs.original.votes.replay import replay
+from hammer2_proofs.smt.obligations import Obligation
 from hammer2_proofs.support.options import DEFAULT_SEED
-from hammer2_spec.original.votes.situation import Call, End
 from hammer2_spec.vocabulary import PfsType
 
 BUGS = read_bugs(Path(__file__).with_name("large_bugs.toml"))

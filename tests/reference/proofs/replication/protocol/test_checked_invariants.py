@@ -4,11 +4,15 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from hammer2_models.replication.protocol.inductive import INDUCTIVE
+from hammer2_models.replication.protocol.model import (
+    STEPS_OF_NONATOMIC_READS,
+    STEPS_OF_SOFT_MASTERS,
+    STRENGTHENING_STEPS,
+)
+from hammer2_models.transition_system import Model, StepInvariant, name_in_words
 from hammer2_proofs.replication.protocol.models import build
 from hammer2_proofs.replication.protocol.runs import DEEP, STANDARD, Run
-from hammer2_spec.replication.protocol.inductive import INDUCTIVE
-from hammer2_spec.replication.protocol.model import STEPS_OF_NONATOMIC_READS, STEPS_OF_SOFT_MASTERS, STRENGTHENING_STEPS
-from hammer2_spec.transition_system import Model, StepInvariant, name_in_words
 
 
 class Properties(NamedTuple):

@@ -5,11 +5,11 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from hammer2_cluster.original import resolve as implemented
+from hammer2_models.replication.protocol.state import Setup, State
+from hammer2_models.transition_system import Model, name_in_words
 from hammer2_proofs.replication.protocol import decisions
-from hammer2_spec.original.decision.configuration import Quorum, Slot, Verdict
-from hammer2_spec.replication.protocol.state import Setup, State
-from hammer2_spec.transition_system import Model, name_in_words
 from hammer2_spec.vocabulary import ClusterFlag
+from hammer2_spec.vote.configuration import Quorum, Slot, Verdict
 
 Changed = Callable[[Verdict], Verdict]
 

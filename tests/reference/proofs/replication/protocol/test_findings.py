@@ -6,6 +6,10 @@ from typing import Any
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.replication.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
+from hammer2_models.replication.protocol.model import ALTERNATIVE_DESCRIPTIONS
+from hammer2_models.replication.protocol.state import ALTERNATIVES, MECHANISMS
+from hammer2_models.replication.protocol.tree import MECHANISMS as TREE_MECHANISMS
 from hammer2_proofs.replication.protocol import ablations as protocol_ablations
 from hammer2_proofs.replication.protocol.ablations import differences, gaps
 from hammer2_proofs.replication.protocol.findings import (
@@ -18,10 +22,6 @@ from hammer2_proofs.replication.protocol.findings import (
     shortest,
     ways,
 )
-from hammer2_spec.replication.protocol.findings import ORIGINAL_MECHANISMS, PROTOCOL_FINDINGS
-from hammer2_spec.replication.protocol.model import ALTERNATIVE_DESCRIPTIONS
-from hammer2_spec.replication.protocol.state import ALTERNATIVES, MECHANISMS
-from hammer2_spec.replication.protocol.tree import MECHANISMS as TREE_MECHANISMS
 
 ROWS = load()
 NOT_NEEDED = {

@@ -5,8 +5,8 @@ import inspect
 
 import pytest
 
+from hammer2_models.replication.protocol import resynchronization, sessions, writing
 from hammer2_proofs.replication.protocol import folding
-from hammer2_spec.replication.protocol import resynchronization, sessions, writing
 
 
 def test_code_for_disabled_mechanisms_is_folded_away() -> None:

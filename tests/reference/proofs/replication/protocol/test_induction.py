@@ -5,14 +5,14 @@ from dataclasses import replace
 
 import pytest
 
+from hammer2_models.replication.protocol.inductive import CONSEQUENCES, INDUCTIVE
+from hammer2_models.replication.protocol.model import protocol
+from hammer2_models.replication.protocol.soft import soft_follow
+from hammer2_models.replication.protocol.state import Phase, Setup, State
+from hammer2_models.transition_system import replaced
 from hammer2_proofs.engines.explorer.search import indices
-from hammer2_proofs.engines.smt.obligations import Obligation, Status, discharge
 from hammer2_proofs.replication.protocol.induction import ACTIONS, ONLY_EXPLORED, SETUP, STEPS, Induction, obligations
-from hammer2_spec.replication.protocol.inductive import CONSEQUENCES, INDUCTIVE
-from hammer2_spec.replication.protocol.model import protocol
-from hammer2_spec.replication.protocol.soft import soft_follow
-from hammer2_spec.replication.protocol.state import Phase, Setup, State
-from hammer2_spec.transition_system import replaced
+from hammer2_proofs.smt.obligations import Obligation, Status, discharge
 
 SMALL = SETUP._replace(masters=2, views=(0b11, 0b11), writes=1, elections=2, faults=1, free_epochs=False, endless=False)
 

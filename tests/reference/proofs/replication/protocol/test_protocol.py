@@ -8,18 +8,11 @@ from typing import Any
 
 import pytest
 
-from hammer2_proofs.engines.explorer.layout import Layout, alike_keys
-from hammer2_proofs.engines.explorer.progress import check
-from hammer2_proofs.engines.explorer.report import traces
-from hammer2_proofs.engines.explorer.search import search, successors
-from hammer2_proofs.replication.protocol.findings import broken_by, followed
-from hammer2_proofs.replication.protocol.folding import called as calls_in
-from hammer2_proofs.replication.protocol.models import build
-from hammer2_spec.replication.protocol import model as protocol_model
-from hammer2_spec.replication.protocol.invariants import may_write
-from hammer2_spec.replication.protocol.model import DESCRIPTIONS, protocol
-from hammer2_spec.replication.protocol.resynchronization import target_tid
-from hammer2_spec.replication.protocol.state import (
+from hammer2_models.replication.protocol import model as protocol_model
+from hammer2_models.replication.protocol.invariants import may_write
+from hammer2_models.replication.protocol.model import DESCRIPTIONS, protocol
+from hammer2_models.replication.protocol.resynchronization import target_tid
+from hammer2_models.replication.protocol.state import (
     ALTERNATIVES,
     MECHANISMS,
     SEQUENCES,
@@ -29,7 +22,14 @@ from hammer2_spec.replication.protocol.state import (
     State,
     sequence_of,
 )
-from hammer2_spec.transition_system import Model, replaced
+from hammer2_models.transition_system import Model, replaced
+from hammer2_proofs.engines.explorer.layout import Layout, alike_keys
+from hammer2_proofs.engines.explorer.progress import check
+from hammer2_proofs.engines.explorer.report import traces
+from hammer2_proofs.engines.explorer.search import search, successors
+from hammer2_proofs.replication.protocol.findings import broken_by, followed
+from hammer2_proofs.replication.protocol.folding import called as calls_in
+from hammer2_proofs.replication.protocol.models import build
 from tests.support import naive_search
 
 MEDIA = "every intact majority has all acknowledged writes"

@@ -5,13 +5,13 @@ from dataclasses import replace
 
 import pytest
 
+from hammer2_models.replication.protocol.tree import MECHANISMS, Tree, TreeSetup, certified
+from hammer2_models.replication.protocol.tree_model import DESCRIPTIONS
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.report import traces
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.replication.protocol.models import build
-from hammer2_spec.replication.protocol.tree import MECHANISMS, Tree, TreeSetup, certified
-from hammer2_spec.replication.protocol.tree_model import DESCRIPTIONS
-from hammer2_spec.transition_system import Model
 from tests.support import naive_search
 
 WHOLE = "an unmarked root has one complete version"

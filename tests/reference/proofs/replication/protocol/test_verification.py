@@ -6,12 +6,12 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
+from hammer2_models.replication.protocol.state import UNLIMITED
+from hammer2_models.transition_system import Model
 from hammer2_proofs.engines.explorer.search import Found, search
 from hammer2_proofs.replication.protocol import verification
 from hammer2_proofs.replication.protocol.runs import Run, progress, protocol
 from hammer2_proofs.replication.protocol.verification import key, recorded
-from hammer2_spec.replication.protocol.state import UNLIMITED
-from hammer2_spec.transition_system import Model
 from tests.support.optional_packages import needs_packages
 
 SMALL = protocol("small", (3, 0, 1), (1, 2, 2), "history")

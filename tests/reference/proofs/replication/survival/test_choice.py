@@ -4,9 +4,9 @@ from itertools import product
 
 import pytest
 
-from hammer2_spec.replication import survival as abstract
-from hammer2_spec.replication.recovery import NONE, Master, choose
-from hammer2_spec.replication.survival import Epoch, Tid, Version
+from hammer2_models.replication import survival as abstract
+from hammer2_models.replication.recovery import NONE, Master, choose
+from hammer2_models.replication.survival import Epoch, Tid, Version
 
 ABSENT = Master(is_seen=False, votes=False)
 

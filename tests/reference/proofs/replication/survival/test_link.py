@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 
 from hammer2_cluster.replication.state.control import Control
+from hammer2_models.replication import survival as page
+from hammer2_models.replication.protocol import state
 from hammer2_proofs.engines.mutation.injection import Edit, injected, read_bugs
-from hammer2_proofs.engines.smt.obligations import Status, discharge
 from hammer2_proofs.replication.protocol.ablations import load
 from hammer2_proofs.replication.survival.ablations import MECHANISMS
 from hammer2_proofs.replication.survival.link import ACTIONS, Link
-from hammer2_spec.replication import survival as page
-from hammer2_spec.replication.protocol import state
+from hammer2_proofs.smt.obligations import Status, discharge
 
 BUGS = read_bugs(Path(__file__).with_name("link_bugs.toml"))
 

@@ -7,15 +7,15 @@ import pytest
 import z3
 from click.testing import CliRunner
 
+from hammer2_models.replication import survival as page
 from hammer2_proofs.engines.mutation.injection import Bug, Edit, injected
-from hammer2_proofs.engines.smt import values
-from hammer2_proofs.engines.smt.obligations import Status, discharge, find_model
-from hammer2_proofs.engines.smt.source import Refused
 from hammer2_proofs.replication.survival import __main__ as step
 from hammer2_proofs.replication.survival import ablations, induction, invariants, logic
 from hammer2_proofs.replication.survival.small import Reader, Small
 from hammer2_proofs.replication.survival.support import SUPPORT
-from hammer2_spec.replication import survival as page
+from hammer2_proofs.smt import values
+from hammer2_proofs.smt.obligations import Status, discharge, find_model
+from hammer2_proofs.smt.source import Refused
 from tests.support.optional_packages import needs_packages
 
 SMALL = Small(clients=2, epochs=3, tids=4, writes=2)

@@ -3,11 +3,11 @@
 import pytest
 from click.testing import CliRunner
 
-from hammer2_proofs.engines.smt import obligations as smt
 from hammer2_proofs.replication.survival import __main__ as step
 from hammer2_proofs.replication.survival.induction import Induction
 from hammer2_proofs.replication.survival.invariants import ASSUMED_BY_RECOVERY
 from hammer2_proofs.replication.survival.support import SUPPORT
+from hammer2_proofs.smt import obligations as smt
 
 
 @pytest.mark.slow

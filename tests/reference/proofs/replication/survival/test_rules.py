@@ -6,13 +6,13 @@ from click.testing import CliRunner
 from hammer2_cluster.replication.failure.failures import Failures
 from hammer2_cluster.replication.resynchronization import reclaim
 from hammer2_cluster.storage.tree import making
+from hammer2_models.replication.mounting_model import votes_never_go_back
+from hammer2_models.replication.snapshots import may_do_without
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.replication.survival import __main__ as step
 from hammer2_proofs.replication.survival import ablations, conformance
 from hammer2_proofs.replication.survival.machine import in_words
 from hammer2_proofs.replication.survival.masters import Bounds, Exploration
-from hammer2_spec.replication.mounting_model import votes_never_go_back
-from hammer2_spec.replication.snapshots import may_do_without
 
 
 def refutation(part):

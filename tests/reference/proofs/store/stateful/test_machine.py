@@ -16,6 +16,8 @@ from hypothesis.stateful import run_state_machine_as_test
 import find_injected_bugs
 from hammer2_cluster.core import host
 from hammer2_oracle.selfcheck.fuzz.failed_runs import failed_run
+from hammer2_proofs.common.backend import BACKEND
+from hammer2_proofs.common.promises import Violation
 from hammer2_proofs.store.stateful import __main__ as command
 from hammer2_proofs.store.stateful import scenarios
 from hammer2_proofs.store.stateful.injected_bugs import SIMULATED, exposes, injected, stored
@@ -25,8 +27,6 @@ from hammer2_proofs.store.stateful.programs import Program, drawn
 from hammer2_proofs.store.stateful.scenarios import RULES
 from hammer2_proofs.store.stateful.simulator import scheduler, thresholds
 from hammer2_proofs.store.stateful.system import System
-from hammer2_proofs.support.backend import BACKEND
-from hammer2_proofs.support.promises import Violation
 from tests.support.paths import ROOT
 
 
@@ -211,7 +211,7 @@ def test_a_seed_reproduces_a_run_to_the_byte(seed):
 @pytest.mark.slow
 def test_the_store_reaches_clocks_threads_and_random_numbers_only_through_its_host():
     direct = re.compile(r"\btime\.\w+\(|threading\.(Thread|R?Lock|Condition|Event)\(|urandom|uuid4")
-    package = ROOT / "impl" / "hammer2_cluster"
+    package = ROOT / "reference" / "hammer2_cluster"
     users = {str(file.relative_to(package)) for file in package.rglob("*.py") if direct.search(file.read_text())}
     below_the_host = {"core/host.py", "store/network/sockets.py"}
     of_service = {

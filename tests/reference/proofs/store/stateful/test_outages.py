@@ -6,11 +6,11 @@ import pytest
 
 from hammer2_cluster.store.api.calls.download import Download
 from hammer2_cluster.store.api.client.connection import Connection
+from hammer2_proofs.common.promises import Violation
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.store.stateful.rules.outages import PATIENT_SECONDS
 from hammer2_proofs.store.stateful.simulator.events import Rare
 from hammer2_proofs.store.stateful.system import System
-from hammer2_proofs.support.promises import Violation
 
 
 @pytest.mark.slow

@@ -5,8 +5,8 @@ from hypothesis import seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from hammer2_cluster.replication.state.control import STEPS, Control
+from hammer2_proofs.common.backend import BACKEND
 from hammer2_proofs.store.stateful.machine import ClusterMachine
-from hammer2_proofs.support.backend import BACKEND
 
 PARTS, RUNS = {"fuzz": (1, 200), "nightly": (50, 200)}.get(settings.get_current_profile_name(), (2, 25))
 RARE = {"Begin", "FreeSpace", "NoSpace", "NoSpaceForCopy", "Read", "SyncRefused"}

@@ -4,9 +4,9 @@ from contextlib import closing
 
 import pytest
 
+from hammer2_proofs.common.promises import Violation
 from hammer2_proofs.store.stateful.injected_bugs import injected
 from hammer2_proofs.store.stateful.system import System
-from hammer2_proofs.support.promises import Violation
 
 pytestmark = pytest.mark.long
 MASTER, SLAVE = 0, 3

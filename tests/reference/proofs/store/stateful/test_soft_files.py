@@ -2,10 +2,10 @@
 
 import pytest
 
+from hammer2_proofs.common.promises import Violation
 from hammer2_proofs.engines.mutation.injection import Edit, injected
 from hammer2_proofs.store.stateful.programs import Program
 from hammer2_proofs.store.stateful.scenarios import Setup
-from hammer2_proofs.support.promises import Violation
 from tests.support.bug_kit import BUGS
 
 LAPTOP = Setup(3, 1, seed=1, layout="mixed", disks="laptop")

@@ -5,6 +5,7 @@ from contextlib import closing
 
 import pytest
 
+from hammer2_proofs.common.promises import Violation
 from hammer2_proofs.engines.mutation.injection import Edit
 from hammer2_proofs.engines.mutation.injection import injected as edited
 from hammer2_proofs.store.stateful.injected_bugs import injected
@@ -12,7 +13,6 @@ from hammer2_proofs.store.stateful.model import LINEARIZABLE
 from hammer2_proofs.store.stateful.programs import Program, drawn, exhaustive
 from hammer2_proofs.store.stateful.scenarios import Setup
 from hammer2_proofs.store.stateful.system import System
-from hammer2_proofs.support.promises import Violation
 
 PUT = ("change", ("put", "aa"))
 SETTLE = ("idle", (0.1,))

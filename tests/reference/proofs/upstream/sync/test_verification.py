@@ -11,6 +11,12 @@ import pytest
 from click.testing import CliRunner
 
 from hammer2_cluster.upstream.sync.thread import synchronize
+from hammer2_models.upstream.sync import properties
+from hammer2_models.upstream.sync.assumptions import assumed, occurs_in_the_kernel
+from hammer2_models.upstream.sync.definitions import chains
+from hammer2_models.upstream.sync.findings import DESIGN, FINDINGS, GROUPS, PATCHES, VOTE, repairs_of
+from hammer2_models.upstream.sync.repairs import REPAIRED, UPSTREAM, applying
+from hammer2_models.upstream.sync.runs import Case, Event, Tree
 from hammer2_oracle.cli import main
 from hammer2_oracle.findings import sync
 from hammer2_oracle.sync.examples import showing, stored
@@ -21,12 +27,6 @@ from hammer2_proofs.upstream.sync.evaluation import history_of, violated
 from hammer2_proofs.upstream.sync.orders import every_order
 from hammer2_proofs.upstream.sync.random_cases import numbered_case
 from hammer2_proofs.upstream.sync.worlds import FEW, Bounds, with_limit, worlds
-from hammer2_spec.upstream.sync import properties
-from hammer2_spec.upstream.sync.assumptions import assumed, occurs_in_the_kernel
-from hammer2_spec.upstream.sync.definitions import chains
-from hammer2_spec.upstream.sync.findings import DESIGN, FINDINGS, GROUPS, PATCHES, VOTE, repairs_of
-from hammer2_spec.upstream.sync.repairs import REPAIRED, UPSTREAM, applying
-from hammer2_spec.upstream.sync.runs import Case, Event, Tree
 from tests.support.paths import ROOT
 
 

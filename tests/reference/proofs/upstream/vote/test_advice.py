@@ -3,18 +3,18 @@
 import pytest
 from click.testing import CliRunner
 
+from hammer2_models.upstream.vote.advice import GROUPS
+from hammer2_models.upstream.vote.callers import effect
+from hammer2_models.upstream.vote.constants import MASTER
+from hammer2_models.upstream.vote.findings import FINDINGS
+from hammer2_models.upstream.vote.reach import NOT_REACHED, REACHED
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 from hammer2_oracle.cli import main
 from hammer2_oracle.findings.vote import in_words
 from hammer2_proofs.original.decision import advice as of_resolve
 from hammer2_proofs.upstream.vote import advice, reach
 from hammer2_proofs.upstream.vote.evaluation import violated
 from hammer2_proofs.upstream.vote.exploration import Bounds
-from hammer2_spec.upstream.vote.advice import GROUPS
-from hammer2_spec.upstream.vote.callers import effect
-from hammer2_spec.upstream.vote.constants import MASTER
-from hammer2_spec.upstream.vote.findings import FINDINGS
-from hammer2_spec.upstream.vote.reach import NOT_REACHED, REACHED
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, Repairs
 
 
 def test_the_one_line_fix_is_rejected():

@@ -9,11 +9,11 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from hammer2_models.upstream.vote.calls import NO_CHAIN, Call, Collected, Result, Slot
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM
 from hammer2_oracle.vote.profile import Profile
 from hammer2_oracle.vote.records import CheckInput, CollectInput, output_of
 from hammer2_proofs.upstream.vote.evaluation import answer
-from hammer2_spec.upstream.vote.calls import NO_CHAIN, Call, Collected, Result, Slot
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM
 from tests.support.paths import ROOT
 
 PAGE = (ROOT / "docs/reference/decision-table.md").read_text()

@@ -2,18 +2,18 @@
 
 import pytest
 
-from hammer2_proofs.engines.smt.obligations import Status, discharge
+from hammer2_models.upstream.vote.calls import Call
+from hammer2_models.upstream.vote.constants import EINPROGRESS, MASTER, OK, SLAVE
+from hammer2_models.upstream.vote.findings import FINDINGS, findings_of
+from hammer2_models.upstream.vote.notation import parse_call, parse_run, words_of
+from hammer2_models.upstream.vote.repairs import REPAIRED, UPSTREAM, parse
+from hammer2_proofs.smt.obligations import Status, discharge
 from hammer2_proofs.support.words import counted
 from hammer2_proofs.upstream.vote.__main__ import table_errors
 from hammer2_proofs.upstream.vote.cases import cases
 from hammer2_proofs.upstream.vote.evaluation import PROPERTIES, answer, violated_by
 from hammer2_proofs.upstream.vote.exploration import Bounds, explore, reachable
 from hammer2_proofs.upstream.vote.obligations import named
-from hammer2_spec.upstream.vote.calls import Call
-from hammer2_spec.upstream.vote.constants import EINPROGRESS, MASTER, OK, SLAVE
-from hammer2_spec.upstream.vote.findings import FINDINGS, findings_of
-from hammer2_spec.upstream.vote.notation import parse_call, parse_run, words_of
-from hammer2_spec.upstream.vote.repairs import REPAIRED, UPSTREAM, parse
 
 
 @pytest.mark.parametrize("decision", PROPERTIES)

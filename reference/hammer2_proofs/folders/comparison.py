@@ -6,12 +6,12 @@ They have the form of those in ``votes.theorems``, and are proved between them.
 from typing import Any, Final
 
 import hammer2_cluster.original.resolve
-import hammer2_spec.original.decision.resolve
+import hammer2_spec.vote.resolve
 from hammer2_cluster.original.votes import followed, to_mark, trusted, usable, winners
-from hammer2_proofs.plain.votes import goals
-from hammer2_proofs.plain.votes.theorems import GROUPS, Equal, Vote, as_view, specified, unmarked, vote_in
-from hammer2_spec.original.semantics import REPAIRED
-from hammer2_spec.original.votes.situation import Roster
+from hammer2_models.votes.situation import Roster
+from hammer2_proofs.votes import goals
+from hammer2_proofs.votes.theorems import GROUPS, Equal, Vote, as_view, specified, unmarked, vote_in
+from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import (
     PfsType,
 )
@@ -96,5 +96,5 @@ WITH_THE_REFERENCE: Final = goals.Comparison(
         goals.NOTE_WRITE: the_new_marks_are_added,
     },
     # The step `proofs` shows that the reference counts the votes as its specification does.
-    equals={hammer2_cluster.original.resolve.quorum: hammer2_spec.original.decision.resolve.quorum},
+    equals={hammer2_cluster.original.resolve.quorum: hammer2_spec.vote.resolve.quorum},
 )

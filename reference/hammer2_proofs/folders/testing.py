@@ -18,20 +18,20 @@ from unittest.mock import patch
 
 import click
 
-from hammer2_cluster.core.program import from_here, pasted
-from hammer2_proofs.plain.blame import origin_of, refuse_a_lacking_call
-from hammer2_proofs.plain.copies import Unfit, how_to_run_on, importing, package_in, require_functions
+from hammer2_proofs.common.pieces import NotPassed
+from hammer2_proofs.port.blame import origin_of, refuse_a_lacking_call
+from hammer2_proofs.port.copies import Unfit, how_to_run_on, importing, package_in, require_functions
 from hammer2_proofs.support.broken_rule import BROKEN_RULE, rule_broken_by
+from hammer2_proofs.support.command_lines import from_here, pasted
 from hammer2_proofs.support.cpu_timer import cpu_limit
 from hammer2_proofs.support.isolation import Died, in_subprocess
 from hammer2_proofs.support.optional import missing
 from hammer2_proofs.support.options import DEFAULT_SEED
 from hammer2_proofs.support.paths import EXAMPLES
-from hammer2_proofs.support.pieces import NotPassed
 from hammer2_proofs.support.status import ExitStatus
 
 if TYPE_CHECKING:
-    from hammer2_proofs.plain.threads.interleave import Scenario
+    from hammer2_proofs.threads.interleave import Scenario
 
 # ruff: noqa: PLC0415 - the checks must be imported inside ``importing``
 
@@ -166,7 +166,7 @@ def _checks(request: Request) -> Iterator[list[Callable[[], str]]]:
     """Import the copy, and yield the checks of one part."""
     no_files = {"HYPOTHESIS_STORAGE_DIRECTORY": os.devnull}
     with patch.dict(os.environ, no_files), importing(package_in(request.folder)):
-        from hammer2_proofs.plain.sequences.steps import OPERATIONS
+        from hammer2_proofs.theorem.steps import OPERATIONS
 
         require_functions(package_in(request.folder), OPERATIONS)
         if request.only in WITH_CALLERS:
@@ -200,8 +200,8 @@ def _checks_of_threads(request: Request) -> Iterator[list[Callable[[], str]]]:
 
 @contextmanager
 def _checks_of_the_tree(request: Request) -> Iterator[list[Callable[[], str]]]:
-    from hammer2_proofs.plain.tree.calls import OF_THE_CALLERS, Further
-    from hammer2_proofs.plain.tree.runs import Failure, tree_checks
+    from hammer2_proofs.tree.calls import OF_THE_CALLERS, Further
+    from hammer2_proofs.tree.runs import Failure, tree_checks
 
     with _callers(request, {*OF_THE_CALLERS}) as callers:
         try:
@@ -230,7 +230,7 @@ def _callers(request: Request, functions: set[str]) -> Iterator[ModuleType]:
 
 
 def _scenarios(request: Request) -> list["Scenario"]:
-    from hammer2_proofs.plain.threads.scenarios import DEEP, SAMPLE
+    from hammer2_proofs.threads.scenarios import DEEP, SAMPLE
 
     if request.scenario is None:
         return SAMPLE + DEEP if request.deep else SAMPLE
@@ -258,9 +258,9 @@ def _refuse_to_sleep(_seconds: float) -> NoReturn:
 
 
 def _search(request: Request, callers: ModuleType, scenarios: list["Scenario"], start: int) -> str:
-    from hammer2_proofs.plain.threads.interleave import Failure, search
-    from hammer2_proofs.plain.threads.tree import Tree
-    from hammer2_proofs.plain.threads.unguarded import apply_variant
+    from hammer2_proofs.threads.interleave import Failure, search
+    from hammer2_proofs.threads.tree import Tree
+    from hammer2_proofs.threads.unguarded import apply_variant
 
     own = scenarios[start : start + SCENARIOS_IN_A_PIECE]
     schedules = 0

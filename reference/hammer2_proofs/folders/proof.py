@@ -13,29 +13,29 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import click
 
-from hammer2_proofs.engines.interpreter.circuit import GaveUp, Undecided, scope
-from hammer2_proofs.engines.interpreter.limits import Refused
-from hammer2_proofs.engines.interpreter.visits import Statement
-from hammer2_proofs.engines.smt.obligations import Status
-from hammer2_proofs.plain.comparison import WITH_THE_REFERENCE
-from hammer2_proofs.plain.confirming import Group, findings_for
-from hammer2_proofs.plain.copies import require_functions
-from hammer2_proofs.plain.finding import Finding, Verdict
-from hammer2_proofs.plain.folder import Port
-from hammer2_proofs.plain.goal import Answer, Goal, Kind
-from hammer2_proofs.plain.reach import Reach
-from hammer2_proofs.plain.sequences import steps
-from hammer2_proofs.plain.testing import SHIPPED_CALLERS, Request, failure_of
-from hammer2_proofs.plain.votes import goals as votes
-from hammer2_proofs.support.garbage import rare_garbage_collection
+from hammer2_proofs.common.garbage import rare_garbage_collection
+from hammer2_proofs.confirming import Group, findings_for
+from hammer2_proofs.folders.comparison import WITH_THE_REFERENCE
+from hammer2_proofs.folders.testing import SHIPPED_CALLERS, Request, failure_of
+from hammer2_proofs.interpreter.circuit import GaveUp, Undecided, scope
+from hammer2_proofs.interpreter.limits import Refused
+from hammer2_proofs.interpreter.visits import Statement
+from hammer2_proofs.port.copies import require_functions
+from hammer2_proofs.port.finding import Finding, Verdict
+from hammer2_proofs.port.folder import Port
+from hammer2_proofs.port.goal import Answer, Goal, Kind
+from hammer2_proofs.port.reach import Reach
+from hammer2_proofs.smt.obligations import Status
 from hammer2_proofs.support.paths import PLAIN_PORT
 from hammer2_proofs.support.status import ExitStatus
 from hammer2_proofs.support.words import counted
 from hammer2_proofs.support.workers import in_workers
+from hammer2_proofs.theorem import steps
+from hammer2_proofs.votes import goals as votes
 from hammer2_spec.vocabulary import MAXCLUSTER
 
 if TYPE_CHECKING:
-    from hammer2_proofs.plain.induction.proof import Induction
+    from hammer2_proofs.induction.proof import Induction
 
 FEW_SLOTS: Final = 4
 """Most mistakes show here, within seconds."""
@@ -50,7 +50,7 @@ KEYS: Final = 3
 """The places in which the induction has files. Their directories and keys are unknown."""
 STEPS: Final = ("start", *steps.STEPS)
 THEOREM: Final = "the theorem on sequences of calls"
-PLACE: Final = "hammer2_proofs/plain/sequences/theorem.py"
+PLACE: Final = "hammer2_proofs/theorem/theorem.py"
 
 
 class Case(NamedTuple):
@@ -154,7 +154,7 @@ class Proof:
     def _induction_for(self, case: Case) -> "Induction":
         port = self._port
         try:
-            from hammer2_proofs.plain.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
+            from hammer2_proofs.induction.proof import Induction  # noqa: PLC0415 - it must see the copy
 
             return Induction(case.slots, case.keys, case.family, port)
         except (ImportError, AttributeError, TypeError) as error:

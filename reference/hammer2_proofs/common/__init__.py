@@ -1,0 +1,1 @@
+"""What the checks of the reference share, beside ``support``."""
