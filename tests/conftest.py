@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Generator
+from importlib.util import find_spec
 from pathlib import Path
 from types import FrameType, SimpleNamespace
 
@@ -25,10 +26,12 @@ from hammer2_cluster.store import service
 from hammer2_cluster.store.api.client import connection
 from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_oracle.selfcheck.claims import ledger
-from hammer2_oracle.selfcheck.verify import evidence
+from hammer2_oracle.selfcheck.verify import sources
 from hammer2_proofs.support.options import usable_cores
+from hammer2_proofs.support.paths import PACKAGES
 from hammer2_proofs.support.progress import NO_PROGRESS
 from tests.support.clock_kit import CLOCK
+from tests.support.paths import ROOT
 from tests.support.sharing import made_once
 
 pytest_plugins = ["tests.support.optional_packages", "tests.support.small_install"]
@@ -173,6 +176,14 @@ def quick_vectors(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return made_once(tmp_path_factory, "quick-vectors", write_vectors)
 
 
+def pytest_sessionstart() -> None:
+    """Refuse to test an installed copy of a package in place of the checkout."""
+    for name in (*{*PACKAGES} - {"hammer2_proofs"}, "hammer2_proofs.support", "hammer2_proofs.common"):
+        file = Path(find_spec(name).origin).resolve()
+        if not file.is_relative_to(ROOT):
+            raise pytest.UsageError(f"{file.parent} hides the checkout's {name}; uninstall it, or unset PYTHONPATH")
+
+
 @pytest.hookimpl(trylast=True)
 def pytest_configure() -> None:
     """Set Hypothesis's seed directly, because passing it as an option disables the example database."""
@@ -238,7 +249,7 @@ def pytest_sessionfinish(session: pytest.Session) -> None:
     if (
         OUTCOMES
         and not is_worker(session.config)
-        and all(source.stat().st_mtime < STARTED for source in evidence.every_source())
+        and all(source.stat().st_mtime < STARTED for source in sources.files_of(sources.Inputs.CHECKOUT, ROOT).values())
     ):
         ledger.keep(ledger.TESTED, OUTCOMES, ledger.digest())
 

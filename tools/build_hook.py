@@ -12,9 +12,9 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 
-def source_hashes(root: Path) -> bytes:
+def source_hashes(root: Path, homes: list[str]) -> bytes:
     """Return the hashes that tell an installed package which stored results are current."""
-    search_path = os.pathsep.join(str(root / home) for home in ("spec", "impl", "proofs", "oracle"))
+    search_path = os.pathsep.join(str(root / home) for home in homes)
     command = [sys.executable, "-S", "-B", "-m", "hammer2_oracle.selfcheck.verify.sources"]
     return subprocess.check_output(command, env=os.environ | {"PYTHONPATH": search_path})
 
@@ -37,7 +37,7 @@ class WheelContents(BuildHookInterface):  # type: ignore[type-arg]  # the parame
         index.write_text(json.dumps([*scan(Path(self.root))]), encoding="utf-8")
         included[str(index)] = f"hammer2_proofs/data/{index.name}"
         hashes = Path(self._generated.name, "source_hashes.json")
-        hashes.write_bytes(source_hashes(Path(self.root)))
+        hashes.write_bytes(source_hashes(Path(self.root), self.build_config.dev_mode_dirs))
         included[str(hashes)] = f"hammer2_proofs/data/{hashes.name}"
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:

@@ -2,8 +2,8 @@
 
 The argument names a ``Scope``, so that a target installs no more than it needs. A stamp in `.venv` records the Python
 version, the directory, a hash of the lock file and `pyproject.toml`, and the scope. A different Python or directory
-recreates `.venv`, and so does the loss of its interpreter. A different hash or a larger scope installs into the
-existing one.
+recreates `.venv`, and so do the loss of its interpreter and an installed copy of the project. A different hash or a
+larger scope installs into the existing one.
 
 An optional package that cannot be installed does not stop the target. The stamp lists it, so that every run names it
 without repeating a build that has failed.
@@ -86,12 +86,17 @@ def contents() -> str:
 
 
 def stamped() -> list[str]:
-    """Return the lines of the stamp, or none if `.venv` is missing, unfinished or without a working Python."""
-    return STAMP.read_text().splitlines() if STAMP.exists() and has_python() else []
+    """Return the lines of the stamp, or none if `.venv` is missing, unfinished or does not run the checkout."""
+    return STAMP.read_text().splitlines() if STAMP.exists() and runs_the_checkout() else []
 
 
-def has_python() -> bool:
-    """Return whether the Python of `.venv` starts. It is only a link to one that may have been removed."""
+def runs_the_checkout() -> bool:
+    """Return whether the Python of `.venv` starts, and finds no installed copy of the project.
+
+    That Python is only a link to one that may have been removed. A copy would be imported in place of the checkout.
+    """
+    if any(ENVIRONMENT.glob("lib/*/site-packages/hammer2_proofs")):
+        return False
     try:
         return subprocess.call([PYTHON, "-I", "-c", ""], stderr=subprocess.DEVNULL) == 0
     except OSError:

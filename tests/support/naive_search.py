@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hammer2_models.transition_system import Model, name_in_words
-from hammer2_proofs.engines.explorer.generate import contribution, mix
+from hammer2_proofs.engines.explorer.generate import FIRST, SEED, mix
 from hammer2_proofs.engines.explorer.layout import Layout, alike_keys
 from hammer2_proofs.engines.explorer.search import indices
 
@@ -113,3 +113,9 @@ def _successors(model: Model[Any, Any], result: Reference, state: Any) -> list[A
             result.transitions += 1
             found.append(after)
     return found
+
+
+def contribution(h: int) -> int:
+    """Return the term that a state with this hash adds to the hash of the state set."""
+    z = (h ^ SEED) * FIRST % WORD
+    return z ^ z >> 31

@@ -1,16 +1,19 @@
 """The theorem: one client takes the steps of steps.py in any order, with any faults, and no assertion ever fails.
 
-- **A directory is a map.** A search finds exactly the entries that stand, and a read returns the last write. So a
-  deleted entry never returns, and a moved one has exactly one name. Only a mount can take back what was not flushed.
-- **A restart keeps whatever a successful flush has stored.** It shows all directories as that flush left them, or as a
-  later flush did, even a failed one. Each resync begins with a flush. That holds however many disks are replaced
+- **A directory is a map.** (C54, C55, C56, C61, C62) A search finds exactly the entries that stand, and a read returns
+  the last write. So a deleted entry never returns, and a moved one has exactly one name. Only a mount can take back
+  what was not flushed.
+- **A restart keeps whatever a successful flush has stored.** (C97) It shows all directories as that flush left them, or
+  as a later flush did, even a failed one. Each resync begins with a flush. That holds however many disks are replaced
   by blank ones, short of all. After a mount has come between a write and its flush, the next flush says so.
-- **A lock, search, write or flush succeeds exactly if a quorum is sound.** Under a lock, only the masters that it could
-  read count, and a write needs those that have room. A resync needs another sound master, and a mount a majority of
-  filled masters. A write for which no quorum has room marks nobody.
-- **The cluster heals.** If a majority of the masters works and is filled, or works and includes a sound one, one call
-  of ``heal`` restores a quorum. If all nodes work, it unmarks all. liveness.py has the cases of soft masters and tids.
-- The port marks exactly the nodes that are not sound, and leaves no lock and no reference over.
+- **A lock, search, write or flush succeeds if and only if a quorum is sound.** (C05, C34, C85) Under a lock, only the
+  masters that it could read count, and a write needs those that have room. A resync needs another sound master, and a
+  mount a majority of filled masters. A write for which no quorum has room marks nobody.
+- **The cluster heals.** (C97) If a majority of the masters works and is filled, or works and includes a sound one, one
+  call of ``heal`` restores a quorum. If all nodes work, it unmarks all. liveness.py has the cases of soft masters and
+  tids.
+- **The port marks exactly the nodes that are not sound.** (C84)
+- **No lock and no reference is left over.** (C22, C25)
 
 A change *stands* if later calls must show it. A create or a move stands exactly if it succeeds. An edit, a delete or a
 rename stands as soon as a sound master has it, even if the call is then refused. All nodes are *sound* at the start:

@@ -8,7 +8,6 @@ from collections.abc import Callable, Coroutine, Hashable, Iterator, Sequence
 from contextvars import Context
 from dataclasses import dataclass, field
 from functools import cache
-from inspect import CORO_RUNNING, getcoroutinestate
 from typing import Any, Final, NamedTuple
 
 from hammer2_cluster.core.deadline import with_deadline
@@ -172,13 +171,6 @@ class Simulation:
         if not events and self._next_tick() is not None:
             events.append(Event("tick"))
         return events
-
-    def is_free_for(self, event: Event) -> bool:
-        """Return whether an event's node or client is idle, so that the event can happen during a device call."""
-        if event.what == "step":
-            return not self.nodes[event.node].is_busy
-        operation = None if event.client is None else self._clients[event.client].operation
-        return event.what != "tick" and (operation is None or getcoroutinestate(operation) != CORO_RUNNING)
 
     def is_silent(self, event: Event) -> bool:
         """Return whether a step is visible only to its node, so that taking it first loses no outcome."""

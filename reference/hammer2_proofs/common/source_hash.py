@@ -12,6 +12,8 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hammer2_proofs.support.paths import PACKAGES
+
 OWN_PREFIX: Final = "hammer2_"
 
 
@@ -22,46 +24,31 @@ class Syntax(NamedTuple):
     """Hash of the tree without docstrings and imports; empty if nothing else is left."""
     imports: frozenset[tuple[str, str]]
     """Pairs of the imported dotted name and the local name. A relative name starts with dots; see ``imports_of``."""
-    strings: frozenset[str]
     names: frozenset[str]
     """Variables and attributes."""
-    places: frozenset[tuple[int, int, str]] = frozenset()
-    """For each imported name: the number of other nodes before its import, and the depth of that statement."""
 
 
 @cache
 def syntax_of(source: bytes) -> Syntax:
     """Parse a module. The result is the same under every supported version of Python."""
     imports = set[tuple[str, str]]()
-    strings = set[str]()
     names = set[str]()
-    places = set[tuple[int, int, str]]()
-    before = 0
-    depth = 0
 
     def statements(nodes: list[object]) -> Iterator[object]:
-        nonlocal before, depth
-        depth += 1
         for node in nodes:
-            if isinstance(node, ast.Import | ast.ImportFrom):
-                places.update((before, depth, alias.asname or alias.name) for alias in node.names)
             if isinstance(node, ast.Import):
                 imports.update((alias.name, alias.asname or "") for alias in node.names)
             elif isinstance(node, ast.ImportFrom):
                 origin = "." * node.level + (f"{node.module}." if node.module else "")
                 imports.update((origin + alias.name, alias.asname or alias.name) for alias in node.names)
             elif not (isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)):
-                before += 1
                 yield plain(node)
-        depth -= 1
 
     def plain(node: object) -> object:
         if isinstance(node, ast.Name):
             names.add(node.id)
             return node.id
         if isinstance(node, ast.Constant):
-            if isinstance(node.value, str):
-                strings.add(node.value)
             return (node.value,)
         if isinstance(node, ast.Attribute):
             names.add(node.attr)
@@ -72,9 +59,7 @@ def syntax_of(source: bytes) -> Syntax:
         return [*statements(node)] if isinstance(node, list) else node
 
     body = plain(ast.parse(source).body)
-    return Syntax(
-        _hashed(body) if body else "", frozenset(imports), frozenset(strings), frozenset(names), frozenset(places)
-    )
+    return Syntax(_hashed(body) if body else "", frozenset(imports), frozenset(names))
 
 
 def module_name(file: Path) -> str:
@@ -85,9 +70,9 @@ def module_name(file: Path) -> str:
 
 def _is_in_a_package(directory: Path) -> bool:
     """Below one of our packages, Python also imports a directory that has no __init__.py."""
-    if (directory / "__init__.py").exists():
-        return True
-    return any(above.name.startswith(OWN_PREFIX) and (above / "__init__.py").exists() for above in directory.parents)
+    return (directory / "__init__.py").exists() or any(
+        above.name in PACKAGES for above in (directory, *directory.parents)
+    )
 
 
 def imports_of(syntax: Syntax, file: Path) -> set[tuple[str, str]]:
@@ -113,11 +98,8 @@ def import_identity(dotted: str, logic: Mapping[str, str]) -> str:
     return logic.get(dotted, f"{logic.get(module, '')}.{name}")
 
 
-def source_hash(files: Iterable[Path], *, with_places: bool = False) -> str:
-    """Hash modules without their comments, docstrings and locations, and other files by name and content.
-
-    ``with_places`` adds the position of each import, which decides whether a module loads but not what it computes.
-    """
+def source_hash(files: Iterable[Path]) -> str:
+    """Hash modules without their comments, docstrings and locations, and other files by name and content."""
     modules: list[tuple[Path, Syntax]] = []
     parts: list[str] = []
     for file in files:
@@ -130,8 +112,6 @@ def source_hash(files: Iterable[Path], *, with_places: bool = False) -> str:
         if syntax.logic or syntax.imports:
             imports = sorted((import_identity(dotted, logic), local) for dotted, local in imports_of(syntax, file))
             parts.append(_hashed((syntax.logic, imports)))
-            if with_places:
-                parts.append(_hashed((syntax.logic, sorted(syntax.places))))
     return _hashed(sorted(parts))
 
 

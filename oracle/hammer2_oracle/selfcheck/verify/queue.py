@@ -56,7 +56,7 @@ class _Request:
     @property
     def rank(self) -> tuple[Stage, int, int]:
         """Only the first stage begins with its first and then its quickest step, for an early result."""
-        if self.stage is Stage.QUICK and self.account.step.is_first:
+        if self.stage is Stage.QUICK and self.account.step.is_of_the_plain_port:
             return self.stage, 0, 0
         cost = self.account.step.cpu_budget
         return self.stage, self.account.granted, cost if self.stage is Stage.QUICK else -cost

@@ -14,7 +14,6 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from importlib.metadata import version
-from pathlib import Path
 from threading import Lock
 from typing import Final
 
@@ -121,7 +120,7 @@ def run_steps(
             quick_checks.note_end(step, has_passed=result.status is ExitStatus.AGREE)
             update(1)
 
-    def store(result: Result, before: Mapping[Path, object]) -> bool:
+    def store(result: Result, before: Mapping[str, object]) -> bool:
         if stopper.interrupted:
             return False
         with storing:
@@ -130,7 +129,7 @@ def run_steps(
             return _store(result, before, keep=keep)
 
     def perform(step: Step) -> None:
-        before = evidence.file_versions()
+        before = evidence.file_versions(step.inputs)
         if cluster and not step.needs_checkout:
             result = run_on(cluster, step, stopper, partial(say, step))
         else:
@@ -141,11 +140,8 @@ def run_steps(
             if ends_at_a_failure and result.status is ExitStatus.DIFFER:
                 stopper.settle()
         ended.add(step)
-        if keep:
-            report(step, _as_kept(result, is_stored=store(result, before)))
-        else:
-            report(step, result)  # first, because storing takes seconds
-            store(result, before)
+        is_stored = store(result, before)
+        report(step, _as_kept(result, is_stored=is_stored) if keep else result)
 
     def perform_in_turn(step: Step) -> None:
         with queue.turn_of(step):
@@ -183,10 +179,7 @@ def _await(futures: Sequence[Future[None]], show_progress: Callable[[], object])
 
 
 def _reused(step: Step, *, keep: bool) -> Result | None:
-    try:
-        record = evidence.last_pass(step.record_name, step.command) if step.reusable else None
-    except SyntaxError:  # its inputs are unknown
-        return None
+    record = evidence.last_pass(step.record_name, step.command, step.inputs) if step.reusable else None
     if record is None:
         return None
     if keep:  # the pass of an ordinary run has no commit, but its inputs are those of the present one
@@ -202,18 +195,14 @@ def _as_kept(result: Result, *, is_stored: bool) -> Result:
     return replace(result, status=ExitStatus.UNDECIDED, summary=NOT_KEPT)
 
 
-def _store(result: Result, before: Mapping[Path, object], *, keep: bool) -> bool:
-    """Store a result, given the versions of the files at its start. Return False if its inputs have changed since.
-
-    Finding its inputs is too slow to come first.
-    """
+def _store(result: Result, before: Mapping[str, object], *, keep: bool) -> bool:
+    """Store a result, given the versions of the files at its start. Return False if its inputs have changed since."""
     step = result.step
     try:
-        sources = evidence.sources_of(step.command)
-        text = evidence.text_of(step.command)
-        if evidence.was_edited(step.command, before):  # then the result is evidence for neither version
-            return False
-    except SyntaxError:  # its inputs are unknown; the step has reported the error if it loads that module
+        sources = evidence.sources_of(step.inputs)
+    except FileNotFoundError:  # a file has been removed meanwhile
+        return False
+    if evidence.file_versions(step.inputs) != before:  # then the result is evidence for neither version
         return False
     date = datetime.now(UTC).isoformat(timespec="seconds")
     record = evidence.Record(
@@ -226,7 +215,6 @@ def _store(result: Result, before: Mapping[Path, object], *, keep: bool) -> bool
         round(result.cpu_seconds, 1),
         result.killed,
         evidence.environment(),
-        text,
         version(NAME),
         evidence.commit() if keep else "",
     )

@@ -7,8 +7,7 @@ leaves out the *second opinions*, which confirm a result in another way. A step'
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from hammer2_oracle.selfcheck.verify.evidence import joined
-from hammer2_oracle.selfcheck.verify.step import Step, Subject
+from hammer2_oracle.selfcheck.verify.step import Step, Subject, joined
 from hammer2_oracle.selfcheck.verify.steps import PLAIN_CONTRACTS, REFERENCE_CONTRACTS, selected
 
 SUBJECTS: Final = {subject.name.lower(): subject for subject in Subject}

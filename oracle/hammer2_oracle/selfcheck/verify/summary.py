@@ -1,8 +1,8 @@
 """The summary of a verification run, for a terminal.
 
-Steps are grouped by their subject, and then by the strength of their result, so that a random test is not mistaken for
-a proof. The first broken rule and its counterexample come first. The verdict and the commands that reproduce failures
-come last, where they stay on the screen.
+Steps are grouped by their subject, beginning with the plain port, and then by the strength of their result, so that a
+random test is not mistaken for a proof. The first broken rule and its counterexample come first. The verdict and the
+commands that reproduce failures come last, where they stay on the screen.
 """
 
 import re
@@ -14,7 +14,7 @@ from typing import Final
 from hammer2_oracle.selfcheck.verify.refutation import Refutation, first_refutation
 from hammer2_oracle.selfcheck.verify.results import property_tables
 from hammer2_oracle.selfcheck.verify.runner import Run
-from hammer2_oracle.selfcheck.verify.step import Kind, Result, Subject
+from hammer2_oracle.selfcheck.verify.step import Kind, Result, Step, Subject
 from hammer2_oracle.terminal.restrictions import QUALIFIED, closing_lines
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.status import ExitStatus
@@ -26,6 +26,7 @@ TITLE_WIDTH: Final = len("passed  ") + NAME_WIDTH
 """Aligns the counts of properties with the statements of the steps."""
 INDENT: Final = " " * 4
 STYLES: Final = {ExitStatus.AGREE: "", ExitStatus.UNDECIDED: "yellow"}
+PLAIN_PORT: Final = "The plain port"
 TITLES: Final = {
     Subject.ORIGINAL: "The reference for the 2015 code",
     Subject.UPSTREAM: "The reference for upstream",
@@ -87,10 +88,14 @@ def _evidence(result: Result) -> list[str]:
     return [INDENT + line for line in shown]
 
 
+def _title_of(step: Step) -> str:
+    return PLAIN_PORT if step.is_of_the_plain_port else TITLES[step.subject]
+
+
 def groups(run: Run) -> Iterator[tuple[str, list[Result]]]:
     """Yield each heading with its results."""
-    for subject, title in TITLES.items():
-        results = [result for result in run.results if result.step.subject is subject]
+    for title in (PLAIN_PORT, *TITLES.values()):
+        results = [result for result in run.results if _title_of(result.step) == title]
         for kind in Kind:
             if passed := [result for result in results if result.step.kind is kind and not result.status]:
                 yield f"{title}: {kind.value[0].lower()}{kind.value[1:]}", passed

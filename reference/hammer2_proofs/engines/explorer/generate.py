@@ -60,12 +60,6 @@ def mix(words: tuple[int, ...]) -> int:
     return h ^ h >> 29
 
 
-def contribution(h: int) -> int:
-    """Return the term that a state with this hash adds to the hash of the state set."""
-    z = (h ^ SEED) * FIRST & WORD
-    return z ^ z >> 31
-
-
 def owner_of(h: int, workers: int) -> int:
     """Return the partition of a hash. It uses bits that the table uses neither for the position nor for the tag."""
     return (h >> 32 & 0xFFFF) * workers >> 16

@@ -261,7 +261,7 @@ def _state_of(run: LateRun, node: Node) -> Hashable:
     return node.spec, *chains, *slots, *foci, is_marked, node.number in run.faulty, node.number in run.returned
 
 
-class _SkippingReplays(Comparison):
+class SkippingReplays(Comparison):
     """Checks the nodes only in the part of a run that is new."""
 
     def __init__(self, sequential: SequentialRuns, schedule: PlannedSchedule) -> None:
@@ -269,17 +269,13 @@ class _SkippingReplays(Comparison):
         self._schedule: Final = schedule
 
     def check_nodes(self, run: LateRun) -> None:
+        """See ``Comparison``."""
         if not self._schedule.is_replaying(run):
             super().check_nodes(run)
 
 
-def run_once(sequential: SequentialRuns, schedule: PlannedSchedule) -> tuple[Violation | None, str]:
-    """Run a program from its start under one schedule. Return the violation, if any, and its story."""
-    run = LateRun(sequential.world, sequential.semantics, schedule, _SkippingReplays(sequential, schedule))
-    return _outcome_of(run, sequential.program)
-
-
-def _outcome_of(run: LateRun, program: Program) -> tuple[Violation | None, str]:
+def outcome_of(run: LateRun, program: Program) -> tuple[Violation | None, str]:
+    """Run a program. Return the violation, if any, and the events of the run."""
     try:
         run.run_program(program)
     except _KnownState:
@@ -341,8 +337,8 @@ def search(size: Size, programs: Mapping[str, Program]) -> Iterator[Result]:
                 schedule.follow(plan)
             else:
                 schedule = PlannedSchedule(size, plan, seen)
-                run = RewindingRun(sequential, schedule, _SkippingReplays(sequential, schedule), plan.start)
-            yield Result(name, plan, *_outcome_of(run, program))
+                run = RewindingRun(sequential, schedule, SkippingReplays(sequential, schedule), plan.start)
+            yield Result(name, plan, *outcome_of(run, program))
             if run.can_rewind:
                 begun[plan.start] = run, schedule
             plans += schedule.extensions

@@ -8,11 +8,12 @@ import numpy as np
 import pytest
 
 from hammer2_proofs.engines.explorer import calibration, pool
-from hammer2_proofs.engines.explorer.generate import Kernels, contribution, mix
+from hammer2_proofs.engines.explorer.generate import Kernels, mix
 from hammer2_proofs.engines.explorer.progress import check
 from hammer2_proofs.engines.explorer.report import as_object, traces
 from hammer2_proofs.engines.explorer.search import search
 from hammer2_proofs.replication.protocol.models import build
+from tests.support.naive_search import contribution
 
 MODEL = calibration.model(3, 1, 2)
 BUGGY = calibration.model(3, 1, 3, bug=True)

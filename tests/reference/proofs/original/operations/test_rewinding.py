@@ -10,12 +10,25 @@ from hammer2_proofs.original.operations.lateness.checkpoint import Checkpoint
 from hammer2_proofs.original.operations.lateness.comparison import SequentialRuns
 from hammer2_proofs.original.operations.lateness.late_programs import LATE_PROGRAMS
 from hammer2_proofs.original.operations.lateness.late_run import LateRun
-from hammer2_proofs.original.operations.lateness.schedules import Faults, PlannedSchedule, Size, run_once, search
+from hammer2_proofs.original.operations.lateness.schedules import (
+    Faults,
+    PlannedSchedule,
+    Size,
+    SkippingReplays,
+    outcome_of,
+    search,
+)
 from hammer2_proofs.original.operations.lateness.sequential import facts_of
 from hammer2_proofs.original.operations.lateness.sizes import DEFAULT
 from hammer2_spec.semantics import REPAIRED
 
 SMALL = Size("three masters", calls=1, faults=1, kinds=Faults.OF_NODES | Faults.CANCELLATIONS)
+
+
+def run_from_the_start(sequential, schedule):
+    run = LateRun(sequential.world, sequential.semantics, schedule, SkippingReplays(sequential, schedule))
+    violation, _ = outcome_of(run, sequential.program)
+    return violation
 
 
 def ending_of(run):
@@ -47,7 +60,7 @@ def compare(monkeypatch):
         rewound, extensions = [], []
         for result in search(size, {name: LATE_PROGRAMS[name] for name in names}):
             schedule = PlannedSchedule(size, result.plan, seen[result.program])
-            violation, _ = run_once(sequential[result.program], schedule)
+            violation = run_from_the_start(sequential[result.program], schedule)
             assert endings.pop() == endings.pop(), result
             assert str(violation) == str(result.violation)
             extensions += schedule.extensions
