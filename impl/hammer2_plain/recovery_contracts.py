@@ -97,7 +97,7 @@ def writes_stay_unflushed_until_a_quorum_has_them(pfs: Pfs, is_soft: bool, OLD: 
 
 
 def dropped_writes_are_reported_once(pfs: Pfs, is_soft: bool, result: int, OLD: Old) -> bool:
-    """The result is ERROR_WRITES_LOST exactly if a mount has come between a write and its flush."""
+    """The result is ERROR_WRITES_LOST if and only if a mount has come between a write and its flush."""
     own = OLD.pfs.dropped & group_of(pfs, is_soft)
     return (result == ERROR_WRITES_LOST) == bool(own) and pfs.dropped == OLD.pfs.dropped - own
 

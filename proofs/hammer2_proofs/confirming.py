@@ -15,7 +15,7 @@ import click
 import icontract
 
 from hammer2_proofs.port.copies import PACKAGE
-from hammer2_proofs.port.finding import Finding, Verdict
+from hammer2_proofs.port.finding import Confirmation, Finding
 from hammer2_proofs.port.folder import Port, postconditions_of
 from hammer2_proofs.support.broken_rule import BROKEN_RULE
 from hammer2_proofs.support.command_lines import from_here
@@ -47,7 +47,7 @@ def findings_for(folder: Path, groups: Iterable[Group], masters: int, more_fault
     """
 
     def lost(death: object) -> list[Finding]:
-        return [Finding("a group of functions", Verdict.NOT_CONFIRMED, f"{death}, perhaps for lack of memory")]
+        return [Finding("a group of functions", Confirmation.NOT_CONFIRMED, f"{death}, perhaps for lack of memory")]
 
     with closing(in_workers(partial(_examine, folder, masters, more_faults), groups, None, lost)) as results:
         for findings in results:
@@ -68,11 +68,11 @@ def _examine(folder: Path, masters: int, more_faults: int, group: Group) -> list
         for name in filter(partial(_is_in, group), dict.fromkeys([*CASES, *checked])):
             if name not in checked or name not in CASES:
                 reason = NO_CASE if name in checked else "it is missing, or has no postcondition"
-                findings.append(Finding(name, Verdict.NOT_CONFIRMED, reason))
+                findings.append(Finding(name, Confirmation.NOT_CONFIRMED, reason))
                 continue
             case = CASES[name]._replace(most_faults=CASES[name].most_faults + more_faults)
             findings.append(explore(port, name, case, masters))
-            if findings[-1].verdict is Verdict.REFUTED:
+            if findings[-1].verdict is Confirmation.REFUTED:
                 break
     return findings
 
@@ -95,7 +95,7 @@ def _with_contracts(module: str) -> list[str]:
 
 def summary(findings: Sequence[Finding], masters: int) -> str:
     """Count the confirmed functions."""
-    confirmed = [each for each in findings if each.verdict is Verdict.CONFIRMED]
+    confirmed = [each for each in findings if each.verdict is Confirmation.CONFIRMED]
     paths = sum(each.paths for each in confirmed)
     functions = counted(len(confirmed), "function")
     return f"the contracts of {functions} hold on all {paths:,} paths of one call on {counted(masters, 'master')}"
@@ -105,7 +105,7 @@ def gaps(findings: Sequence[Finding]) -> list[str]:
     """Name the functions that are not confirmed, with the reason and the check that covers them."""
     groups: dict[tuple[str, str], list[str]] = {}
     for each in findings:
-        if each.verdict is not Verdict.CONFIRMED:
+        if each.verdict is not Confirmation.CONFIRMED:
             cover = "z3 proves them" if each.function in BY_Z3 else "test and conform check them at each call"
             groups.setdefault((each.detail, cover), []).append(each.function.partition(".")[2] or each.function)
     return [
@@ -129,23 +129,25 @@ def main(folder: Path, deep: bool) -> None:
             for finding in results:
                 update(1, finding.function)
                 findings.append(finding)
-                if finding.verdict is Verdict.REFUTED:
+                if finding.verdict is Confirmation.REFUTED:
                     break
     except click.ClickException as unfit:
         raise click.UsageError(unfit.message) from None
     except KeyboardInterrupt:
         print("the plain port: interrupted")
         sys.exit(ExitStatus.UNDECIDED)
-    if findings[-1].verdict is Verdict.REFUTED:
+    if findings[-1].verdict is Confirmation.REFUTED:
         rule, _, counterexample = findings[-1].detail.partition("\n")
         print(
             f"{BROKEN_RULE}{rule}\n{indent(counterexample, '    ')}\nthe plain port: {findings[-1].function} is refuted"
         )
-        command = [sys.executable, "-m", "hammer2_proofs.confirming", from_here(str(folder)), *["--deep"] * deep]
+        command = [sys.executable, "-m", "hammer2_proofs.confirming", from_here(str(folder))]
+        if deep:
+            command.append("--deep")
         print(f"Reproduce with: {shlex.join(command)}")
         sys.exit(ExitStatus.DIFFER)
     print(*gaps(findings), f"the plain port: {summary(findings, MASTERS)}", sep="\n")
-    is_open = any(each.verdict is not Verdict.CONFIRMED and each.detail != NO_CASE for each in findings)
+    is_open = any(each.verdict is not Confirmation.CONFIRMED and each.detail != NO_CASE for each in findings)
     sys.exit(ExitStatus.UNDECIDED if is_open else ExitStatus.AGREE)
 
 

@@ -75,7 +75,7 @@ def the_focus_is_at_the_quorum(on: RunnerView, cluster: ClusterView) -> bool:
 
 
 def access_follows_the_focus(on: RunnerView, cluster: ClusterView) -> bool:
-    """Each of the four access flags is set exactly if the focus is error-free, and of a type that grants it."""
+    """Each of the four access flags is set if and only if the focus is error-free, and of a type that grants it."""
     return _satisfies(on, cluster, *_HARD_ACCESS, *_SOFT_ACCESS)
 
 

@@ -7,7 +7,7 @@ import click
 import pytest
 
 from hammer2_proofs.confirming import MASTERS, findings_for, gaps
-from hammer2_proofs.port.finding import Verdict
+from hammer2_proofs.port.finding import Confirmation
 from tests.proofs.wrong_copies import edited_copy
 from tests.support.optional_packages import needs_packages
 
@@ -32,13 +32,13 @@ def with_a_line(folder, line):
 @pytest.mark.parametrize("name", [pytest.param(name, marks=[long] * bool(number)) for number, name in enumerate(BUGS)])
 def test_a_wrong_body_is_refuted(name, tmp_path):
     finding = finding_for(tmp_path, name.partition(":")[0], BUGS[name])
-    assert (finding.verdict, BUGS[name]["shows"] in finding.detail) == (Verdict.REFUTED, True), finding.detail
+    assert (finding.verdict, BUGS[name]["shows"] in finding.detail) == (Confirmation.REFUTED, True), finding.detail
 
 
 def test_a_precondition_that_is_never_met_confirms_nothing(tmp_path):
     new = "@icontract.require(lambda chain: chain.bytes < 0)\ndef from_chain("
     finding = finding_for(tmp_path, "locking.from_chain", {"file": "locking.py", "old": "def from_chain(", "new": new})
-    assert finding.verdict is Verdict.NEVER_CALLED
+    assert finding.verdict is Confirmation.NEVER_CALLED
 
 
 def test_a_call_that_the_layers_lack_is_refused(tmp_path):
@@ -56,16 +56,16 @@ def test_a_function_without_a_case_is_named(tmp_path):
 @long
 def test_an_exception_is_refuted_at_its_line_with_the_value_that_causes_it(tmp_path):
     finding = with_a_line(tmp_path, "assert chain.bref.key != 123456789")
-    assert (finding.verdict, "locking.py:" in finding.detail) == (Verdict.REFUTED, True)
+    assert (finding.verdict, "locking.py:" in finding.detail) == (Confirmation.REFUTED, True)
     assert "key = 123456789" in finding.detail
 
 
 @long
 def test_a_called_function_must_get_what_it_requires(tmp_path):
     finding = with_a_line(tmp_path, "ref(below, Cluster())")
-    assert (finding.verdict, "the_cluster_is_referenced" in finding.detail) == (Verdict.REFUTED, True)
+    assert (finding.verdict, "the_cluster_is_referenced" in finding.detail) == (Confirmation.REFUTED, True)
 
 
 @long
 def test_a_copy_may_log(tmp_path):
-    assert with_a_line(tmp_path, 'below.kprintf(f"error {chain.error}", chain=chain)').verdict is Verdict.CONFIRMED
+    assert with_a_line(tmp_path, 'below.kprintf(f"error {chain.error}", chain=chain)').verdict is Confirmation.CONFIRMED

@@ -22,7 +22,7 @@ FEW_REFERENCES: Final = 2
 """A member that leaves is dropped once for each reference, so each count is a path of its own."""
 
 
-class State(Enum):
+class NodeState(Enum):
     """The state of a node in a cluster."""
 
     SOUND = "is sound"
@@ -31,7 +31,7 @@ class State(Enum):
     FAILED = "has an error"
 
 
-UNSOUND: Final = (State.ABSENT, State.MARKED, State.FAILED)
+UNSOUND: Final = (NodeState.ABSENT, NodeState.MARKED, NodeState.FAILED)
 
 
 class World(Layers):
@@ -50,7 +50,7 @@ class World(Layers):
         return chain
 
     def cluster(
-        self, name: str, *, is_locked: bool, most_references: int = ANY_COUNT, states: tuple[State, ...] = UNSOUND
+        self, name: str, *, is_locked: bool, most_references: int = ANY_COUNT, states: tuple[NodeState, ...] = UNSOUND
     ) -> Cluster:
         """Return a cluster with any verdict, because a mark may be newer. If it is locked, a member is the focus."""
         cluster = self.kmalloc()
@@ -59,26 +59,26 @@ class World(Layers):
         cluster.pmp, cluster.nchains = self.pfs, len(self.slots)
         for slot in self.slots:
             state = self._state(name, slot, states)
-            if state is State.ABSENT:
+            if state is NodeState.ABSENT:
                 continue
             chain = cluster.array[slot].chain = self.chain(f"{name}[{slot}]", slot)
             chain.refs, chain.locks = cluster.refs, int(is_locked)
-            if state is State.MARKED:
+            if state is NodeState.MARKED:
                 self.pfs.behind.add(slot)
                 self.marked_at_the_start.add(slot)
-            elif state is State.FAILED:
+            elif state is NodeState.FAILED:
                 chain.error = self.choose.number(f"{name}[{slot}].error", max(Error), low=1)
         slots = [*cluster.members()]
         if is_locked and slots:
             cluster.focus = slots[0] if len(slots) == 1 else self.choose.number(f"{name}.focus", slots[-1])
         return cluster
 
-    def _state(self, name: str, slot: int, states: tuple[State, ...]) -> State:
+    def _state(self, name: str, slot: int, states: tuple[NodeState, ...]) -> NodeState:
         for state in states:
-            is_new = state is not State.MARKED or slot not in self.pfs.behind
+            is_new = state is not NodeState.MARKED or slot not in self.pfs.behind
             if is_new and self.fails(f"{state.value} in {name}", slot):
                 return state
-        return State.SOUND
+        return NodeState.SOUND
 
     def element(self, name: str, type: int = BrefType.INODE, most_references: int = FEW_REFERENCES) -> Cluster:
         """Return a locked cluster of this type, in which a write may remove members."""
@@ -93,10 +93,10 @@ class World(Layers):
         cluster.pmp, cluster.nchains, cluster.refs = self.pfs, len(self.slots), 1
         cluster.flags = self.choose.word("cparent.flags", CLUSTER_FLAG_BITS) | ClusterFlag.LOCKED
         for slot in self.slots:
-            state = self._state("cparent", slot, (State.ABSENT, State.FAILED))
-            if state is not State.ABSENT:
+            state = self._state("cparent", slot, (NodeState.ABSENT, NodeState.FAILED))
+            if state is not NodeState.ABSENT:
                 bref = Blockref(BrefType.INODE, mirror_tid=self.choose.number(f"cparent[{slot}].mirror_tid", TID_MAX))
-                error = Error.IO if state is State.FAILED else 0
+                error = Error.IO if state is NodeState.FAILED else 0
                 self.chains.append(Chain(bref, INODE_BYTES, error=error, hmp=slot, pmp=self.pfs, refs=1, locks=1))
                 cluster.array[slot].chain, cluster.focus = self.chains[-1], slot
         return cluster

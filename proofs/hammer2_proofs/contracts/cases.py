@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from hammer2_plain.structures import Cluster, Inode
-from hammer2_proofs.contracts.arguments import State, World
+from hammer2_proofs.contracts.arguments import NodeState, World
 from hammer2_proofs.symbolic.words import WORD_BITS
 from hammer2_spec.vocabulary import (
     NMASTERS_MAX,
@@ -134,7 +134,7 @@ def wait(world: World) -> Steps:
 
 def unlocked_inodes(world: World) -> Cluster:
     """Return an unlocked cluster. A lock gives each member a new error or none, so none has one now."""
-    cluster = world.cluster("cluster", is_locked=False, states=(State.ABSENT, State.MARKED))
+    cluster = world.cluster("cluster", is_locked=False, states=(NodeState.ABSENT, NodeState.MARKED))
     for chain in cluster.members().values():
         chain.bref.type = BrefType.INODE
     return cluster

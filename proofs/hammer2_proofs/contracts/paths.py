@@ -16,7 +16,7 @@ from hammer2_proofs.contracts.arguments import World
 from hammer2_proofs.contracts.cases import Case
 from hammer2_proofs.contracts.checkers import check, values_of, violated
 from hammer2_proofs.port.blame import refuse_a_lacking_call
-from hammer2_proofs.port.finding import Finding, Verdict
+from hammer2_proofs.port.finding import Confirmation, Finding
 from hammer2_proofs.port.folder import Port
 from hammer2_proofs.support.broken_rule import rule_broken_by
 from hammer2_proofs.symbolic.members import Choices, Symbolic
@@ -25,7 +25,7 @@ from hammer2_spec.vocabulary import PfsType
 SECONDS: Final = 90
 """The CPU time for one operation. The slowest needs a tenth of it."""
 
-type Made = list[tuple[str, Any]]
+type Record = list[tuple[str, Any]]
 """The name and the value of each choice, in order."""
 
 
@@ -33,13 +33,13 @@ class Recorded:
     """Makes symbolic choices, and keeps them."""
 
     def __init__(self) -> None:
-        self.made: Made = []
+        self.choices: Record = []
         self._source = Symbolic(SymbolicFactory(context_statespace(), object, ""))
 
     def _keep(self, name: str, choose: Callable[..., Any], *bounds: int) -> Any:
         with NoTracing():  # type: ignore[no-untyped-call] # CrossHair's
-            self.made.append((name, choose(name, *bounds)))
-            return self.made[-1][1]
+            self.choices.append((name, choose(name, *bounds)))
+            return self.choices[-1][1]
 
     def number(self, name: str, high: int, low: int = 0) -> Any:
         """Return a symbolic number."""
@@ -57,8 +57,8 @@ class Recorded:
 class Repeated:
     """Makes the choices of a counterexample again."""
 
-    def __init__(self, made: Made) -> None:
-        self._values: Iterator[Any] = (value for _, value in made)
+    def __init__(self, choices: Record) -> None:
+        self._values: Iterator[Any] = (value for _, value in choices)
 
     def __getattr__(self, _kind_of_choice: str) -> Any:
         return lambda *_arguments, **_keywords: next(self._values, 0)
@@ -99,13 +99,13 @@ def explore(port: Port, name: str, case: Case, masters: int) -> Finding:
 
     def end_a_path(
         space: StateSpace, _old: object, _new: object, is_met: bool, error: object, _: object
-    ) -> Made | None:
+    ) -> Record | None:
         nonlocal calls
         if error is None:
             calls += is_met
             return None
         space.detach_path()
-        return [(choice, realize(value)) for choice, value in choose.made]
+        return [(choice, realize(value)) for choice, value in choose.choices]
 
     # CrossHair's own versions of these are slow, and its ``a - b`` on sets is a view that follows later changes of b.
     for kind in (set, bytes, bytearray):
@@ -117,36 +117,38 @@ def explore(port: Port, name: str, case: Case, masters: int) -> Finding:
         max_uninteresting_iterations=sys.maxsize,
     )
     exploration = core.explore_paths(run_a_path, inspect.Signature(), options, root, end_a_path)
-    for made in exploration:
-        return _repeat(port, name, case, masters, made)
+    for choices in exploration:
+        return _repeat(port, name, case, masters, choices)
     if not exploration.exhausted or root.child.get_status() is not VerificationStatus.CONFIRMED:
-        return Finding(name, Verdict.NOT_CONFIRMED, f"CrossHair has not covered all paths in {SECONDS} CPU-seconds")
+        return Finding(
+            name, Confirmation.NOT_CONFIRMED, f"CrossHair has not covered all paths in {SECONDS} CPU-seconds"
+        )
     if not calls:
-        return Finding(name, Verdict.NEVER_CALLED, "its precondition rejects every call; require less")
-    return Finding(name, Verdict.CONFIRMED, paths=calls)
+        return Finding(name, Confirmation.NEVER_CALLED, "its precondition rejects every call; require less")
+    return Finding(name, Confirmation.CONFIRMED, paths=calls)
 
 
-def _repeat(port: Port, name: str, case: Case, masters: int, made: Made) -> Finding:
+def _repeat(port: Port, name: str, case: Case, masters: int, choices: Record) -> Finding:
     results: list[object] = []
     try:
-        run(port.function(name), case, masters, Repeated(made), results)
+        run(port.function(name), case, masters, Repeated(choices), results)
     except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
         refuse_a_lacking_call(error)
         place = port.place_of(error)
-        lines = [rule_broken_by(error), *([f"at {place[0]}:{place[1]}"] if place else []), *_described(made)]
+        lines = [rule_broken_by(error), *([f"at {place[0]}:{place[1]}"] if place else []), *_described(choices)]
         lines += [f"The call has returned {result}." for result in results if isinstance(result, int | None)]
-        return Finding(name, Verdict.REFUTED, "\n".join(lines))
-    return Finding(name, Verdict.NOT_CONFIRMED, "it fails under CrossHair, but not with the same values in Python")
+        return Finding(name, Confirmation.REFUTED, "\n".join(lines))
+    return Finding(name, Confirmation.NOT_CONFIRMED, "it fails under CrossHair, but not with the same values in Python")
 
 
-def _described(made: Made) -> Iterable[str]:
+def _described(choices: Record) -> Iterable[str]:
     """Give each event a line, and each object one with its fields."""
     lines: dict[str, list[str]] = {}
-    for number, (name, value) in enumerate(made):
+    for number, (name, value) in enumerate(choices):
         owner, _, field = name.rpartition(".")
         if value is True:
             lines[f"{number}"] = [name]
         elif value:
-            shown = f"{value:#x}" if "flags" in name or name == "how" else value
-            lines.setdefault(owner or f"{number}", [f"{owner}:"] if owner else []).append(f"{field} = {shown}")
+            text = f"{value:#x}" if "flags" in name or name == "how" else value
+            lines.setdefault(owner or f"{number}", [f"{owner}:"] if owner else []).append(f"{field} = {text}")
     return [*map("  ".join, lines.values()), "All other numbers are 0."]

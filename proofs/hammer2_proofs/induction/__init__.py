@@ -1,1 +1,1 @@
-"""z3 proves sequences/theorem.py by induction, from its text and that of the port. Start with ``proof``."""
+"""z3 proves the theorem by induction, from its text and that of the port. Start with ``proof``."""

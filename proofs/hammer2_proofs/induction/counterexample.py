@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.induction.states import Template
 from hammer2_proofs.interpreter.circuit import Condition, Model, Undecided, both, plainest, solve
-from hammer2_proofs.interpreter.runs import Ending
+from hammer2_proofs.interpreter.runs import FailingPath
 from hammer2_proofs.interpreter.values import Value, concrete
 from hammer2_proofs.plain.sequences.program import ROLES, Broken, Plan, Program, Run, Step, broken_by, drawn
 from hammer2_proofs.support.broken_rule import rule_broken_by
@@ -53,14 +53,14 @@ class Chance(NamedTuple):
 
 @dataclass
 class Counterexample:
-    """A step, and the first ending that it can have."""
+    """A step, and the first failing path that it can take."""
 
     name: str
     template: Template
     before: Value
     arguments: list[Value]
     chances: list[Chance]
-    ending: Ending
+    failing: FailingPath
 
     def report(self, conditions: list[Condition], seconds: float) -> str:
         """Return the report on a program that breaks the theorem. Raises Undecided if none is found."""
@@ -69,7 +69,7 @@ class Counterexample:
         model = solve([*conditions, *self.template.real()], seconds)
         try:
             if model is None:
-                lines = [f"{self.ending.cause}, but only for contents or tids that no disk can hold"]
+                lines = [f"{self.failing.cause}, but only for contents or tids that no disk can hold"]
             else:
                 lines = self._executed(model, conditions)
             checks.sweep_healing((*checks.HEALING, "M" * 5))
@@ -81,7 +81,7 @@ class Counterexample:
         except Broken as broken:
             return str(broken)
         verdict = "No program from the start was found to fail. The invariant may only be too weak for this copy."
-        raise Undecided("\n".join([verdict, *lines, RESTORE_THE_STEP if self.ending.file else RESTORE_THE_STATE]))
+        raise Undecided("\n".join([verdict, *lines, RESTORE_THE_STEP if self.failing.file else RESTORE_THE_STATE]))
 
     def _executed(self, model: Model, conditions: list[Condition]) -> list[str]:
         """Take the step in Python, and describe it. Raises Broken if it fails from the start too."""
@@ -122,7 +122,7 @@ class Counterexample:
             check_invariant(run.client)
         except Exception as error:  # noqa: BLE001 - a user's copy may raise anything
             return f"which keeps the theorem, but lacks the invariant: {rule_broken_by(error)}"
-        return f"which the proof does not cover: {self.ending.cause}"
+        return f"which the proof does not cover: {self.failing.cause}"
 
 
 def _reach(run: Run, step: Step) -> None:
@@ -133,7 +133,7 @@ def _reach(run: Run, step: Step) -> None:
     start = roles, file_type, run.client.nmasters, tuple(map(tuple, run.nodes.places))
     for steps, sequel in product(_ways_to(run.client), SEQUELS):
         program = Program(start, (*steps, step, *sequel))
-        if error := program.execute()[1]:
+        if error := program.execute().error:
             raise broken_by(program, error)
 
 
@@ -171,10 +171,12 @@ def _taking_the_locks(client: Any) -> Iterator[Step]:
     if _needs_the_kept_file(client):
         yield Step("lock_directory", (number,), failing(Fault.LIST, client.unkept))
         yield Step("look_up", (key, key), failing(Fault.LOAD, client.unread if client.is_found else set()))
-        yield from [Step("delete")] * client.is_deleted
+        if client.is_deleted:
+            yield Step("delete")
         yield from [Step("unlock_directory")] if client.is_found else UNLOCK
     if client.directory is not None:
         yield Step("lock_directory", (client.number,), failing(Fault.LIST, client.unlisted))
     if client.file is not None:
         yield Step("lock_kept", (), failing(Fault.LOAD, client.unread))
-        yield from [Step("add_reference")] * client.has_second_reference
+        if client.has_second_reference:
+            yield Step("add_reference")

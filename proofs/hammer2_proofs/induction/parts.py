@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from hammer2_plain import failures, healing
 from hammer2_proofs.induction.fence import Fenced
 from hammer2_proofs.interpreter.circuit import Condition
-from hammer2_proofs.interpreter.runs import Refusal
+from hammer2_proofs.interpreter.runs import Unsupported
 from hammer2_proofs.interpreter.unknowns import Unknowns
 from hammer2_proofs.interpreter.values import Value, options
 from hammer2_proofs.theorem import progress
@@ -95,15 +95,15 @@ class InParts(Fenced):
         before, after = self.call(progress.outline_of, client), _any_outline(unknowns, client.nodes.slots)
         result = self.call(progress.roots_of, after) if part.function is failures.read_roots else unknowns.number()
 
-        endings, watches = self.failures, self._watches
+        failing_paths, watches = self.failures, self._watches
         self.failures, self._watches = [], []
         try:
             self.call(part.lemma, client, before, after, arguments[-1], result)
             self.call(progress.adopt, client, after)
         finally:
-            known += [-each.when for each in self.failures if not isinstance(each, Refusal)]
-            endings += [each for each in self.failures if isinstance(each, Refusal)]
-            self.failures, self._watches = endings, watches
+            known += [-each.when for each in self.failures if not isinstance(each, Unsupported)]
+            failing_paths += [each for each in self.failures if isinstance(each, Unsupported)]
+            self.failures, self._watches = failing_paths, watches
         return result
 
 

@@ -1,13 +1,13 @@
 """The induction: the start has the invariant, and so has every state that one step makes of a state that has it.
 
-The interpreter turns the text of a step into conditions for all its *endings*: assertions, exceptions, contracts and
-*refusals*, which are lines that it cannot translate exactly. z3 excludes them one by one, in the order of the program.
+The interpreter turns the text of a step into a condition for each *failing path*: an assertion, an exception, a broken
+contract, or an unsupported line, which it cannot translate exactly. z3 excludes them in the order of the program.
 
-A *template* is a state whose values are unknowns, so it stands for all states at once. ``misfits`` adds the endings in
-which a step leaves a state that the template cannot express, because the next step would not be proved for that state.
+A *template* is a state whose values are unknowns, so it stands for all states at once. A step also fails if it leaves
+a state outside the template, because the next step would not be proved for that state.
 
 A *condition* is a number, and ``-condition`` is its negation. ``solve`` returns a model of conditions, or None.
-run.py calls ``prove`` for each step, family and number of nodes.
+``folders.proof`` calls ``prove`` for each step, family and number of nodes.
 """
 
 from collections.abc import Set as AbstractSet
@@ -28,8 +28,8 @@ from hammer2_proofs.interpreter.circuit import (
     either,
     solve,
 )
-from hammer2_proofs.interpreter.runs import Ending, Refusal
-from hammer2_proofs.interpreter.shape import misfits
+from hammer2_proofs.interpreter.runs import FailingPath, Unsupported
+from hammer2_proofs.interpreter.shape import outside_the_template
 from hammer2_proofs.interpreter.values import Items, Value, adopted, boolean
 from hammer2_proofs.interpreter.visits import Statement, Visits, reached
 from hammer2_proofs.port.folder import Port
@@ -93,8 +93,8 @@ class Induction:
         if not solve(self._template.starts(), self._seconds):
             raise AssertionError("the proof would be vacuous, because there is no start")
         client = adopted(self._new_template().any_start(), {})
-        endings = self._check(client) + misfits(self._before, client, "client")
-        if found := self._first(Inquiry(self._template.starts()), endings):
+        failing_paths = self._check(client) + outside_the_template(self._before, client, "client")
+        if found := self._first(Inquiry(self._template.starts()), failing_paths):
             raise Undecided(
                 f"the start lacks the invariant: {found.cause}; keep the defaults of the plain port's structures"
             )
@@ -102,15 +102,15 @@ class Induction:
     def _prove_step(self, name: str, arguments: list[Value]) -> str | None:
         step, template, after = STEPS[name], self._template, self._after
 
-        # Assume that the check of the invariant has none of its endings, and that the step is possible.
+        # Assume that the check of the invariant has no failing path, and that the step is possible.
         known: list[Condition] = []
-        for ending in self._flaws:
-            if isinstance(ending, Refusal):  # it must not exclude a state, as an assertion does
-                self._first(Inquiry(known), [ending])
-            known.append(-ending.when)
+        for failing in self._flaws:
+            if isinstance(failing, Unsupported):  # it must not exclude a state, as an assertion does
+                self._first(Inquiry(known), [failing])
+            known.append(-failing.when)
         with self._interpreter.watching(NO_CHANGE):
-            endings, [(_, is_allowed)] = self._call(is_possible, self._before, name, *arguments)
-        known.append(either(self._interpreter.truth(is_allowed), *[ending.when for ending in endings]))
+            failing_paths, [(_, is_allowed)] = self._call(is_possible, self._before, name, *arguments)
+        known.append(either(self._interpreter.truth(is_allowed), *[failing.when for failing in failing_paths]))
         if self._slots == 1 and not solve(known, self._seconds):  # on more nodes, the same steps are possible
             raise Undecided("no state with the invariant allows this step; restore the methods of structures.py")
 
@@ -118,46 +118,50 @@ class Induction:
         self._interpreter.visited.clear()
         if name == "heal":  # its parts keep the invariant, as parts.py explains
             with self._interpreter.using_the_lemmas(after, template, known):
-                endings += self._call(liveness.require_progress, after)[0]
+                failing_paths += self._failing_paths_of(liveness.require_progress, after)
         else:
             with self._interpreter.proving_the_lemma(name, after):
-                endings += self._call(step, after, *arguments)[0]
+                failing_paths += self._failing_paths_of(step, after, *arguments)
         visits, self._interpreter.visited = self._interpreter.visited, []
         if name != "heal":
-            endings += self._call(Client.end_step, after)[0]
-            endings += self._check(after) + misfits(self._before, after, "client")
+            failing_paths += self._failing_paths_of(Client.end_step, after)
+            failing_paths += self._check(after) + outside_the_template(self._before, after, "client")
         self._interpreter.of_the_theorem |= self._counted
         known += self._interpreter.lemmas([is_master for is_master, _ in self._before.masters.entries])
         runs = Inquiry(known)
-        found = self._first(runs, endings)
+        found = self._first(runs, failing_paths)
         if found is None:
             runs.assume(template.real())
             self._proved_runs.append((visits, runs))
             return None
-        # Ask for a run that gets as far as this ending.
-        known += [*(-ending.when for ending in endings[: endings.index(found)]), found.when]
+        # Ask for a run that gets as far as this failure.
+        known += [*(-failing.when for failing in failing_paths[: failing_paths.index(found)]), found.when]
         counterexample = Counterexample(name, template, self._before, arguments, self._chances, found)
         return counterexample.report(known, self._seconds)
 
-    def _first(self, runs: Inquiry, endings: list[Ending]) -> Ending | None:
-        """Return the first ending that a run can have. Raises Unfit if that is a refusal."""
-        position = runs.first_possible([ending.when for ending in endings], self._seconds)
-        if position is not None and isinstance(endings[position], Refusal):
-            refusal = endings[position]
-            raise self._port.outside_the_dialect(refusal.file, refusal.line, refusal.cause)
-        return None if position is None else endings[position]
+    def _first(self, runs: Inquiry, failing_paths: list[FailingPath]) -> FailingPath | None:
+        """Return the first failing path that a run can take. Raises Unfit if that is an unsupported line."""
+        position = runs.first_possible([failing.when for failing in failing_paths], self._seconds)
+        if position is not None and isinstance(failing_paths[position], Unsupported):
+            unsupported = failing_paths[position]
+            raise self._port.outside_the_dialect(unsupported.file, unsupported.line, unsupported.cause)
+        return None if position is None else failing_paths[position]
 
     def _happens(self, interpreter: Fenced, _nodes: Value, fault: Value, slot: Value) -> Value:
         """Stand in for ``Nodes.happens``. Each fault that is possible gets a new unknown."""
         self._chances.append(Chance(interpreter.path, self._template.bit(), fault, slot))
         return boolean(self._chances[-1].answer)
 
-    def _check(self, client: Value) -> list[Ending]:
+    def _check(self, client: Value) -> list[FailingPath]:
         """Check the theorem and the invariant. If that changed the state, the next step would lack a proof."""
         with self._interpreter.watching(NO_CHANGE):
-            return self._call(Client.check, client)[0] + self._call(check_invariant, client)[0]
+            return self._failing_paths_of(Client.check, client) + self._failing_paths_of(check_invariant, client)
 
-    def _call(self, function: Any, *arguments: Value) -> tuple[list[Ending], Items]:
+    def _failing_paths_of(self, function: Any, *arguments: Value) -> list[FailingPath]:
+        failing_paths, _ = self._call(function, *arguments)
+        return failing_paths
+
+    def _call(self, function: Any, *arguments: Value) -> tuple[list[FailingPath], Items]:
         self._interpreter.failures = []
         results = self._interpreter.under(TRUE, self._interpreter.call, function, *arguments)
         return self._interpreter.failures, results

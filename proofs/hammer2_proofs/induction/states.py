@@ -9,7 +9,16 @@ from typing import Any, Final
 from hammer2_plain.structures import Blockref, Chain, Cluster, Item
 from hammer2_proofs.interpreter.circuit import Condition, atom, both, either, implies
 from hammer2_proofs.interpreter.unknowns import Unknowns
-from hammer2_proofs.interpreter.values import Bytes, Number, Value, adopted, new_set, options
+from hammer2_proofs.interpreter.values import (
+    Bytes,
+    Number,
+    Value,
+    adopted,
+    new_set,
+    options,
+    takes_its_first,
+    takes_its_last,
+)
 from hammer2_proofs.theorem.chains import FRONT, OP_FLAGS
 from hammer2_proofs.theorem.media import (
     DIRECTORIES,
@@ -59,7 +68,7 @@ class Template(Unknowns):
         self._stored_count = self.one_of(*STORED_COUNTS)
         self._kind = Kind(self.one_of(*TYPES), self.one_of(*SIZES))
         self._places: Any = tuple(Place(self.one_of(*DIRECTORIES), self._any_number()) for _ in range(places))
-        self.masters = [options(role)[0][0] for role in self._roles]
+        self.masters = [takes_its_first(role) for role in self._roles]
         """The condition that each node is a master."""
         self._bytes: list[Number] = []
         self._tids: list[Number] = []
@@ -75,7 +84,11 @@ class Template(Unknowns):
             return self.one_of(True, False)
         if parameter in ("absent", "asked"):
             return self.one_of(*range(1 << len(self._slots)))
-        return self.one_of(*{"node": self._slots, "number": DIRECTORIES}[parameter])
+        if parameter == "node":
+            return self.one_of(*self._slots)
+        if parameter == "number":
+            return self.one_of(*DIRECTORIES)
+        raise KeyError(parameter)
 
     def any_start(self) -> Any:
         """Return a new client, which must be adopted yet."""
@@ -110,7 +123,7 @@ class Template(Unknowns):
         )
         client.number, client.place, client.content = self.one_of(*DIRECTORIES), self._any_place(), self._any_content()
         client.is_deleted, client.is_found, client.has_second_reference = (self._any_bool() for _ in range(3))
-        self._as_at_the_start += [options(each)[0][0] for each in (client.is_deleted, client.has_second_reference)]
+        self._as_at_the_start += [takes_its_first(each) for each in (client.is_deleted, client.has_second_reference)]
         nodes.allocated = self.one_of(0, 1, 2, 3)
         for inode in nodes.inodes:
             inode.error = self.one_of(*ERRORS)
@@ -127,7 +140,7 @@ class Template(Unknowns):
         for slot in slots:
             nodes.disks[slot] = self._any_disk()
             nodes.late_writes[slot] = self.one_of(None, LateWrite(self._any_disk(), self._any_tid()))
-            self._as_at_the_start.append(options(nodes.late_writes[slot])[0][0])
+            self._as_at_the_start.append(takes_its_first(nodes.late_writes[slot]))
             nodes.tables[slot] = [self.one_of(None, self._any_entry(self._any_bool())) for _ in self._places]
             parents = [self._any_directory(record) for record in nodes.directories[slot]]
             record = self._any_file(nodes, slot, parents)
@@ -195,7 +208,7 @@ class Template(Unknowns):
         found = [either(*self.masters), either(*[both(types[kind.type], sizes[kind.bytes]) for kind in KINDS.values()])]
         found += [both(atom(place.key.term >= 0), atom(place.key.term <= KEY_MAX)) for place in self._places]
         for one, other in zip(self._places, self._places[1:], strict=False):
-            is_root, other_is_root = (options(each.directory)[0][0] for each in (one, other))
+            is_root, other_is_root = (takes_its_first(each.directory) for each in (one, other))
             is_next_directory = both(is_root, -other_is_root)
             found += [implies(other_is_root, is_root), either(is_next_directory, atom(one.key.term < other.key.term))]
         return found
@@ -208,8 +221,8 @@ class Template(Unknowns):
     def plain(self) -> list[Condition]:
         """Return conditions that make a counterexample easy to reach and to read, the most important first."""
         wishes = [*self.masters, options(self._stored_count)[len(self._slots)][0]]
-        wishes += [options(self._kind.type)[-1][0], options(self._kind.bytes)[0][0], *self._as_at_the_start]
+        wishes += [takes_its_last(self._kind.type), takes_its_first(self._kind.bytes), *self._as_at_the_start]
         for place, usual in zip(self._places, PLACES, strict=False):
-            wishes += [options(place.directory)[0][0], atom(place.key.term == usual.key), atom(place.key.term <= 9)]
+            wishes += [takes_its_first(place.directory), atom(place.key.term == usual.key), atom(place.key.term <= 9)]
         wishes += [both(atom(byte.term >= 1), atom(byte.term <= 9)) for byte in self._bytes]
         return wishes + [both(atom(tid.term % EPOCH <= 9), atom(tid.term <= 9 * EPOCH)) for tid in self._tids]

@@ -186,7 +186,7 @@ class Comparisons(Runs):
         """The first unequal pair decides. A pair that was equal before is equal again."""
         self.require_length(len(one))
         equal, decided = TRUE, FALSE
-        for mine, theirs in distinct_columns(one, other)[1].values():
+        for mine, theirs in distinct_columns(one, other).cells.values():
             if mine is not theirs:
                 is_equal = self.provided(equal, self.compare, operator.eq, mine, theirs)
                 if relation is not operator.eq:

@@ -16,7 +16,7 @@ from typing import Final
 from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both, either, given
 from hammer2_proofs.interpreter.classes import is_constant
 from hammer2_proofs.interpreter.objects import Objects
-from hammer2_proofs.interpreter.runs import SET_ORDER, Refusal
+from hammer2_proofs.interpreter.runs import SET_ORDER, Unsupported
 from hammer2_proofs.interpreter.source import names_bound_by
 from hammer2_proofs.interpreter.values import (
     Collection,
@@ -271,7 +271,8 @@ class Expressions(Objects):
             self.refuse(f"this call of {function.__name__}")
         if function is not next:
             sign = 1 if function is any else -1
-            return boolean(sign * self._comprehend(generator, lambda _: sign * self.test(generator.elt))[0])
+            is_decided, _ = self._comprehend(generator, lambda _: sign * self.test(generator.elt))
+            return boolean(sign * is_decided)
         with ExitStack() as stack:
             if others:
                 stack.enter_context(self.watching("next with a default, if either changes something"))
@@ -362,7 +363,7 @@ class Expressions(Objects):
                     ends_well = either(ends_well, both(ends, *[-each.when for each in self.failures[before:]]))
         if ends_well != FALSE and self.failures[start:]:
             is_a_race = both(ends_well, either(*[each.when for each in self.failures[start:]]))
-            self.failures.insert(start, Refusal(is_a_race, self.frame.file, self.frame.line, SET_ORDER))
+            self.failures.insert(start, Unsupported(is_a_race, self.frame.file, self.frame.line, SET_ORDER))
         return ended
 
     # Comprehensions
@@ -411,7 +412,7 @@ class Expressions(Objects):
                 found.append((when, self.value(node.elt)))
             return stops
 
-        is_ordered = self._comprehend(node, visit)[1]
+        _, is_ordered = self._comprehend(node, visit)
         result = new_list(found, is_ordered=is_ordered)
         self.new(result)
         return result

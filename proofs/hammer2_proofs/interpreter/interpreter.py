@@ -13,7 +13,7 @@ import icontract
 from hammer2_proofs.interpreter import limits
 from hammer2_proofs.interpreter.circuit import FALSE, TRUE
 from hammer2_proofs.interpreter.expressions import UNBOUND, is_one_of
-from hammer2_proofs.interpreter.runs import Frame, Refusal, Stop
+from hammer2_proofs.interpreter.runs import Frame, Stop, Unsupported
 from hammer2_proofs.interpreter.source import body_of
 from hammer2_proofs.interpreter.statements import Statements
 from hammer2_proofs.interpreter.values import Method, Value
@@ -78,7 +78,7 @@ class Interpreter(Statements):
         try:
             body = body_of(code.co_filename, code)
         except limits.Refused as refused:
-            self.failures.append(Refusal(self.path, refused.file, refused.line, refused.cause))
+            self.failures.append(Unsupported(self.path, refused.file, refused.line, refused.cause))
             raise Stop from None
         variables = dict.fromkeys(sorted(body.variables), UNBOUND) | names
         frame = Frame(code.co_filename, code.co_firstlineno, function.__globals__, variables, self.path)
@@ -91,7 +91,9 @@ class Interpreter(Statements):
         finally:
             self.frame = caller
             self._active.pop()
-        return self.join(frame.returned + [(frame.live, None)] * (frame.live != FALSE))
+        if frame.live == FALSE:
+            return self.join(frame.returned)
+        return self.join([*frame.returned, (frame.live, None)])
 
     def _run_with_contracts(self, checker: Any, names: dict[str, Value]) -> Value:
         function = checker.__wrapped__
@@ -114,8 +116,10 @@ class Interpreter(Statements):
 
     def snapshots(self, checker: Any, names: Mapping[str, Value]) -> dict[str, Value]:
         """Return ``OLD`` by its name, if a function has snapshots and postconditions."""
+        if not checker.__postconditions__:
+            return {}
         old = Old()
-        for snapshot in checker.__postcondition_snapshots__ if checker.__postconditions__ else ():
+        for snapshot in checker.__postcondition_snapshots__:
             vars(old)[snapshot.name] = self.evaluate(snapshot.capture, names)
         return {"OLD": old} if vars(old) else {}
 

@@ -142,12 +142,12 @@ class Messages(Interpreter):
 
     def construct(self, kind: Any, arguments: tuple[Value, ...], keywords: dict[str, Value]) -> Value:
         """Make a dataclass or a named tuple."""
-        made = super().construct(kind, arguments, keywords)
+        instance = super().construct(kind, arguments, keywords)
         for (owner, name), default in self._counters.items():
             if owner is kind:
-                self._require_countable(kind, name, vars(made)[name])
-                setattr(made, name, default)
-        return made
+                self._require_countable(kind, name, vars(instance)[name])
+                setattr(instance, name, default)
+        return instance
 
     def _require_countable(self, kind: type, name: str, value: Value) -> None:
         """A counter that begins as an integer stays one, so that a sum with it cannot fail."""

@@ -77,11 +77,11 @@ class Objects(Library, ABC):
         is_dataclass = is_plain(kind) and is_generated(kind.__init__)
         if not is_dataclass or {each.name for each in fields(kind)} != self.signature(kind).parameters.keys():
             self.refuse(f"the constructor of {kind.__name__}")
-        made: Value = object.__new__(kind)
+        instance: Value = object.__new__(kind)
         for name, value in self.bind(kind, arguments, keywords).items():
-            self._require_plain_field(made, name)
-            object.__setattr__(made, name, value)
-        return self.new(made)
+            self._require_plain_field(instance, name)
+            object.__setattr__(instance, name, value)
+        return self.new(instance)
 
     def replaced(self, changes: dict[str, Value], original: Value) -> Value:
         """Return ``dataclasses.replace(original, **changes)``."""

@@ -1,7 +1,7 @@
 """One pass over a program, for all its runs at once: the condition of the present path, and the ways a run can end.
 
 A change becomes ``field = value if path else field``, so the cost grows with the length of a run, and not with the
-number of runs. After a run has ended, its values mean nothing. So only its first ending counts.
+number of runs. After a run has ended, its values mean nothing. So only its first failure counts.
 """
 
 from collections.abc import Callable, Iterator
@@ -17,7 +17,7 @@ SET_ORDER: Final = "the result can depend on the order of a set; use sorted"
 
 
 @dataclass(frozen=True)
-class Ending:
+class FailingPath:
     """The runs that meet a condition do not get past a line."""
 
     when: Condition
@@ -26,7 +26,7 @@ class Ending:
     cause: str
 
 
-class Failure(Ending):
+class Failure(FailingPath):
     """CPython raises an exception there, or a contract is broken."""
 
 
@@ -34,7 +34,7 @@ class Assertion(Failure):
     """The exception is that of an ``assert`` or a ``raise``."""
 
 
-class Refusal(Ending):
+class Unsupported(FailingPath):
     """The interpreter does not know exactly what CPython does there."""
 
 
@@ -77,8 +77,8 @@ class Runs:
 
     def __init__(self) -> None:
         self.frame = Frame()
-        self.failures: list[Ending] = []
-        """In the order of the program, with the refusals."""
+        self.failures: list[FailingPath] = []
+        """In the order of the program, with the unsupported lines."""
         self.steps = 0
         self._births: dict[int, tuple[int, Condition, Value]] = {}
         self._watches: list[Watch] = []
@@ -96,23 +96,23 @@ class Runs:
         if self.steps > limits.STEPS:
             raise limits.Refused(self.frame.file, self.frame.line, f"more than {limits.STEPS:,} steps of work")
 
-    def fail_if(self, condition: Condition, cause: str, kind: type[Ending] = Failure) -> None:
+    def fail_if(self, condition: Condition, cause: str, kind: type[FailingPath] = Failure) -> None:
         """Note that a run ends if it comes here under this condition."""
         if condition != FALSE and (when := both(self.path, condition)) != FALSE:
             self.failures.append(kind(when, self.frame.file, self.frame.line, cause))
 
-    def fail(self, cause: str, kind: type[Ending] = Failure) -> NoReturn:
+    def fail(self, cause: str, kind: type[FailingPath] = Failure) -> NoReturn:
         """Note that every run ends here."""
         self.fail_if(TRUE, cause, kind)
         raise Stop
 
     def refuse_if(self, condition: Condition, cause: str) -> None:
         """Refuse the runs that come here under this condition."""
-        self.fail_if(condition, cause, Refusal)
+        self.fail_if(condition, cause, Unsupported)
 
     def refuse(self, cause: str) -> NoReturn:
         """Refuse every run that comes here."""
-        self.fail(cause, Refusal)
+        self.fail(cause, Unsupported)
 
     def require_length(self, length: int) -> None:
         """Refuse a container that is too long, and count the work on any other."""

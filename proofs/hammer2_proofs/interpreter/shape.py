@@ -10,7 +10,7 @@ from itertools import combinations
 
 from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both, either
 from hammer2_proofs.interpreter.comparisons import Comparisons
-from hammer2_proofs.interpreter.runs import Ending, Failure
+from hammer2_proofs.interpreter.runs import FailingPath, Failure
 from hammer2_proofs.interpreter.values import (
     CONSTANT,
     SETS,
@@ -32,7 +32,7 @@ from hammer2_proofs.interpreter.values import (
 )
 
 
-def misfits(template: Value, state: Value, name: str = "state") -> list[Ending]:
+def outside_the_template(template: Value, state: Value, name: str = "state") -> list[FailingPath]:
     """Return the conditions under which no values of the unknowns make the template a copy of the state."""
     fitting = _Fitting()
     fitting.visit(template, state, name, ())
@@ -95,7 +95,7 @@ class _Fitting(Comparisons):
 
     def _fit_bytes(self, wanted: Value, leaf: Value, place: str, home: object) -> None:
         firsts: dict[int, Value] = {}
-        for cell, value in distinct_columns(cells_of(wanted), cells_of(leaf))[1].values():
+        for cell, value in distinct_columns(cells_of(wanted), cells_of(leaf)).cells.values():
             if id(cell) in firsts:
                 self.fail_if(-self.compare(operator.eq, firsts[id(cell)], value), f"{place} has unequal bytes")
             else:

@@ -35,7 +35,8 @@ class Body(NamedTuple):
 
 def parsed(file: Path) -> ast.Module:
     """Return the tree of a file. Raises Refused."""
-    return _compiled(str(file), _text(file))[0]
+    tree, _ = _compiled(str(file), _text(file))
+    return tree
 
 
 def _text(file: Path) -> bytes:

@@ -10,7 +10,7 @@ from enum import Enum
 from functools import reduce
 from itertools import pairwise
 from types import BuiltinFunctionType, FunctionType, ModuleType, NoneType
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import z3
 
@@ -114,6 +114,18 @@ def options(value: Value) -> Items:
     return value.options if type(value) is Choice else [(TRUE, value)]
 
 
+def takes_its_first(value: Value) -> Condition:
+    """Return the condition that a value is its first leaf."""
+    (condition, _), *_ = options(value)
+    return condition
+
+
+def takes_its_last(value: Value) -> Condition:
+    """Return the condition that a value is its last leaf."""
+    *_, (condition, _) = options(value)
+    return condition
+
+
 def leaves(items: Iterable[tuple[Condition, Value]]) -> Items:
     """Replace each choice by its leaves."""
     found = [(both(when, also), leaf) for when, item in items for also, leaf in options(item)]
@@ -179,10 +191,19 @@ def merged_cells(cases: Items) -> list[Value]:
     return [*map(cells.__getitem__, keys)]
 
 
-def distinct_columns(*rows: Sequence[Value]) -> tuple[list[tuple[int, ...]], dict[tuple[int, ...], tuple[Value, ...]]]:
-    """Return a key for each place of the shortest row, and the cells for each key in the order of their first use."""
+class Columns(NamedTuple):
+    """The columns of some rows, in which equal ones count once."""
+
+    keys: list[tuple[int, ...]]
+    """One for each place of the shortest row."""
+    cells: dict[tuple[int, ...], tuple[Value, ...]]
+    """Those of each key, in the order of their first use."""
+
+
+def distinct_columns(*rows: Sequence[Value]) -> Columns:
+    """Group the columns that have the same cells."""
     keys = [*zip(*[map(id, row) for row in rows], strict=False)]
-    return keys, dict(zip(keys, zip(*rows, strict=False), strict=True))
+    return Columns(keys, dict(zip(keys, zip(*rows, strict=False), strict=True)))
 
 
 def fused(value: Value) -> Value:

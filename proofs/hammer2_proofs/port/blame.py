@@ -29,17 +29,19 @@ def unfit_call(name: str, error: TypeError) -> str:
 def refuse_a_lacking_call(error: BaseException) -> None:
     """Raise Unfit if the error only shows that the port has asked the chain layer for something that it lacks."""
     error = first_exception(error)
-    for frame, line in [*traceback.walk_tb(error.__traceback__)][-1:]:
-        if _package_of(frame) != PACKAGE:
-            return
-        file = from_here(frame.f_code.co_filename)
-        for layer in filter(_is_layer, frame.f_locals.values()):
-            if isinstance(error, AttributeError) and error.obj is layer:
-                raise Unfit(file, line, lacking_call(str(error.name))) from None
-            for name in frame.f_code.co_names:
-                call = getattr(getattr(type(layer), name, None), "__qualname__", None)
-                if isinstance(error, TypeError) and str(error).startswith(f"{call}() "):
-                    raise Unfit(file, line, unfit_call(name, error)) from None
+    if error.__traceback__ is None:
+        return
+    *_, (frame, line) = traceback.walk_tb(error.__traceback__)
+    if _package_of(frame) != PACKAGE:
+        return
+    file = from_here(frame.f_code.co_filename)
+    for layer in filter(_is_layer, frame.f_locals.values()):
+        if isinstance(error, AttributeError) and error.obj is layer:
+            raise Unfit(file, line, lacking_call(str(error.name))) from None
+        for name in frame.f_code.co_names:
+            call = getattr(getattr(type(layer), name, None), "__qualname__", None)
+            if isinstance(error, TypeError) and str(error).startswith(f"{call}() "):
+                raise Unfit(file, line, unfit_call(name, error)) from None
 
 
 def _is_layer(value: object) -> bool:

@@ -4,7 +4,7 @@ from enum import Enum
 from typing import NamedTuple
 
 
-class Verdict(Enum):
+class Confirmation(Enum):
     """What CrossHair has found."""
 
     CONFIRMED = "confirmed"
@@ -19,7 +19,7 @@ class Finding(NamedTuple):
     """A verdict on a function, which is named with its module."""
 
     function: str
-    verdict: Verdict
+    verdict: Confirmation
     detail: str = ""
     """The broken rule and the counterexample, or the reason why the function is not confirmed."""
     paths: int = 0

@@ -91,19 +91,19 @@ class Port:
         """Return whether a file, as a code object names it, is in the package."""
         return Path(file).parent == self.package.absolute()
 
-    def shown(self, file: str) -> Path:
+    def short_path(self, file: str) -> Path:
         """Return a file's path as the user has given its folder."""
         return self.package / Path(file).name if self.has(file) else Path(file)
 
     def place_of(self, error: BaseException) -> tuple[Path, int] | None:
         """Return the innermost file and line of the package that an exception has passed."""
         frames = [frame for frame in traceback.extract_tb(error.__traceback__) if self.has(frame.filename)]
-        return (self.shown(frames[-1].filename), frames[-1].lineno or 1) if frames else None
+        return (self.short_path(frames[-1].filename), frames[-1].lineno or 1) if frames else None
 
     def unfit(self, function: Callable[..., Any], cause: str) -> Unfit:
         """Return the error for a function."""
         code = inspect.unwrap(function).__code__
-        return Unfit(self.shown(code.co_filename), code.co_firstlineno, with_a_remedy(cause, RESTORE))
+        return Unfit(self.short_path(code.co_filename), code.co_firstlineno, with_a_remedy(cause, RESTORE))
 
     def unfit_structure(self, name: str, cause: str) -> Unfit:
         """Return the error for a class of structures.py."""
@@ -114,7 +114,7 @@ class Port:
     def outside_the_dialect(self, file: str, line: int, cause: str) -> Unfit:
         """Return the error for a refusal of the interpreter."""
         remedy = REWRITE if self.has(str(Path(file).absolute())) else KEEP_THE_TYPES
-        return Unfit(self.shown(file), line, f"outside the dialect: {with_a_remedy(cause, remedy)}")
+        return Unfit(self.short_path(file), line, f"outside the dialect: {with_a_remedy(cause, remedy)}")
 
 
 def preconditions_of(function: Callable[..., Any]) -> list[Callable[..., Any]]:

@@ -10,7 +10,7 @@ from hammer2_proofs.interpreter.visits import Statement
 from hammer2_proofs.smt.obligations import Status
 
 
-class Kind(Enum):
+class GoalKind(Enum):
     """The origin of a goal."""
 
     PRECONDITION = "precondition"
@@ -35,7 +35,7 @@ class Goal(NamedTuple):
     statement: str
     place: str
     """The file and the line of the theorem."""
-    kind: Kind
+    kind: GoalKind
     counterexample: Callable[[float], str | None]
     """Takes the CPU time for one query. Returns an executed counterexample, or None. Raises Undecided or Unfit."""
     reached: Callable[[AbstractSet[Statement], float], set[Statement]]
@@ -50,7 +50,7 @@ class Answer:
     theorem: str
     statement: str
     place: str
-    kind: Kind
+    kind: GoalKind
     slots: int
     status: Status
     seconds: float
@@ -63,9 +63,9 @@ class Answer:
         theorem = f"{self.theorem} ({self.place})"
         if self.status is not Status.REFUTED:
             return f"{theorem} is not proved of {self.function}"
-        if self.kind is Kind.STRENGTH:
+        if self.kind is GoalKind.STRENGTH:
             return f"{theorem} is weaker than the plain port's contract of that name"
-        if self.kind is Kind.PRECONDITION:
+        if self.kind is GoalKind.PRECONDITION:
             return f"{theorem} rejects a valid call of {self.function}"
         return f"{self.function} breaks {theorem}"
 
@@ -73,8 +73,8 @@ class Answer:
     def explanation(self) -> list[str]:
         """The statement of the theorem, and the counterexample or the reason why there is none."""
         lines = [self.statement, *self.detail.splitlines()]
-        if self.status is Status.REFUTED and self.kind is Kind.INDUCTION:
+        if self.status is Status.REFUTED and self.kind is GoalKind.INDUCTION:
             lines.insert(1, "Python has executed this program, which breaks the rule in its first line:")
-        elif self.status is Status.REFUTED and self.kind not in (Kind.CONTRACT, Kind.TEST):
+        elif self.status is Status.REFUTED and self.kind not in (GoalKind.CONTRACT, GoalKind.TEST):
             lines.insert(1, "z3 found this counterexample, and Python has executed it:")
         return [f"    {line}" for line in lines if line]

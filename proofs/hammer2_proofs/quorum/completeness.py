@@ -39,8 +39,8 @@ def obligations(
         ends = [disjunction(*(equal(verdict.outcome, outcome) for outcome in Outcome)) for verdict in (one, other)]
         known = (*inputs.domain, *ends, *conditions, *counts.facts())
 
-        def reproduce(read: Read, shown: Sequence[Any] = (inputs.configuration, one, other)) -> str:
-            configuration, *verdicts = (cast("Any", read(value)) for value in shown)
+        def reproduce(read: Read, records: Sequence[Any] = (inputs.configuration, one, other)) -> str:
+            configuration, *verdicts = (cast("Any", read(value)) for value in records)
             return "\n".join(verdict_lines(Configuration(*configuration), [Verdict(*fields) for fields in verdicts]))
 
         yield Obligation(name, known, same(inputs.configuration, one, other), reproduce)

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from functools import cache
 from graphlib import CycleError, TopologicalSorter
 from itertools import product
+from typing import NamedTuple
 
 import z3
 
@@ -51,23 +52,28 @@ class TermKey:
 @cache
 def _edges(formula: TermKey) -> Edges:
     """Return a formula's edges. After Skolemization all variables are universal, and existentials are functions."""
-    return frozenset().union(*(_below(TermKey(part))[1] for part in z3.Tactic("snf")(formula.term)[0]))
+    return frozenset().union(*(_below(TermKey(part)).edges for part in z3.Tactic("snf")(formula.term)[0]))
+
+
+class _Below(NamedTuple):
+    has_variable: bool
+    edges: Edges
 
 
 @cache
-def _below(key: TermKey) -> tuple[bool, Edges]:
-    """Return whether a term has a variable, and its edges. A variable number is an edge without a source."""
+def _below(key: TermKey) -> _Below:
+    """Describe a term. A variable number is an edge without a source."""
     term = key.term
     if z3.is_quantifier(term):
-        return True, _below(TermKey(term.body()))[1]
+        return _Below(has_variable=True, edges=_below(TermKey(term.body())).edges)
     if z3.is_var(term):
         is_interpreted = term.sort_kind() not in (z3.Z3_BOOL_SORT, z3.Z3_UNINTERPRETED_SORT)
-        return True, frozenset({("", str(term.sort()))} if is_interpreted else ())
+        return _Below(has_variable=True, edges=frozenset({("", str(term.sort()))} if is_interpreted else ()))
     children = [(child, *_below(TermKey(child))) for child in term.children()]
     edges = frozenset().union(*(below for _, _, below in children))
     if not z3.is_bool(term) and term.decl().kind() == z3.Z3_OP_UNINTERPRETED:
         edges |= {(child.sort().name(), term.sort().name()) for child, has_variable, _ in children if has_variable}
-    return any(has_variable for _, has_variable, _ in children), edges
+    return _Below(any(has_variable for _, has_variable, _ in children), edges)
 
 
 class Finite:

@@ -69,8 +69,8 @@ def check_disks(client: Client) -> None:
     nodes = client.nodes
     assert 0 <= client.durable_time < nodes.time, "time must pass"
     assert all(tid >= BLANK for tid in nodes.volume_tids), "a volume has a tid"
-    keepers = {node for node in client.masters if has_reached(client, node, client.durable_tid)}
-    assert every_mount_hears(client, keepers), "a quorum must have stored the durable content"
+    stored_on = {node for node in client.masters if has_reached(client, node, client.durable_tid)}
+    assert every_mount_hears(client, stored_on), "a quorum must have stored the durable content"
     disks, blank = nodes.all_versions(), nodes.blank_disk()
     for disk in disks:
         assert disk.time < nodes.time, "time must pass"
@@ -95,8 +95,8 @@ def check_epochs(client: Client) -> None:
     last, tid = first + EPOCH - 1, nodes.pfs.tid
     assert client.flushes <= EPOCH - 1, "an epoch has a last tid"
     assert all(disk.tid <= last for disk in nodes.all_versions()), "the epoch of each disk must be promised"
-    electors = {node for node in client.masters if has_promised(client, node, first)}
-    assert every_mount_hears(client, electors), "a quorum must have promised the last epoch"
+    last_voters = {node for node in client.masters if has_promised(client, node, first)}
+    assert every_mount_hears(client, last_voters), "a quorum must have promised the last epoch"
     for node in sorted(client.sound):
         assert first <= nodes.disks[node].tid <= tid <= first + client.flushes, "the next flush must get a new tid"
 

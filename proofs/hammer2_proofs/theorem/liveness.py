@@ -22,9 +22,9 @@ def require_progress(client: Client) -> bool:
         not client.is_soft and pfs.tid == 0 and blank == set(nodes.slots) and client.nmasters <= len(client.masters)
     )
 
-    shown = other_group.show(client)
+    tid_before = other_group.show(client)
     error = healing.heal(nodes, pfs, client.is_soft)
-    other_group.hide(client, shown)
+    other_group.hide(client, tid_before)
 
     broken = nodes.having(*FAULTS)
     working = client.masters - broken

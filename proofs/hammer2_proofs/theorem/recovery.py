@@ -12,9 +12,9 @@ WRITES_LOST = 5
 
 def flush(client: Client) -> None:
     """Store the writes."""
-    shown = other_group.show(client)
+    tid_before = other_group.show(client)
     error = failures.flush(client.nodes, client.nodes.pfs, client.is_soft)
-    other_group.hide(client, shown)
+    other_group.hide(client, tid_before)
     client.flushes += 1
     client.note_faults()
     if error == WRITES_LOST:
@@ -28,9 +28,9 @@ def flush(client: Client) -> None:
 
 def store(client: Client) -> None:
     """Do the same for the sync thread, which must leave a report of dropped writes to the next flush."""
-    shown = other_group.show(client)
+    tid_before = other_group.show(client)
     error = failures.store(client.nodes, client.nodes.pfs, client.is_soft)
-    other_group.hide(client, shown)
+    other_group.hide(client, tid_before)
     client.flushes += 1
     client.note_faults()
     assert (error == 0) == client.is_quorum(client.writers()), "a flush must succeed exactly if a quorum is sound"
@@ -46,9 +46,9 @@ def read_roots(client: Client, asked: int) -> None:
 def resync(client: Client, node: int) -> None:
     """Repair any node, marked or not."""
     nodes = client.nodes
-    shown = other_group.show(client)
+    tid_before = other_group.show(client)
     error = failures.resync(nodes, nodes.pfs, node)
-    other_group.hide(client, shown)
+    other_group.hide(client, tid_before)
     client.flushes += 1
     client.note_faults()
     failed = nodes.having(Fault.COPY, Fault.REMOUNT, Fault.BLANK)
@@ -76,10 +76,10 @@ def mount(client: Client, after_a_restart: bool, absent: int) -> None:
         for noted in (pfs.behind, pfs.unflushed, pfs.dropped):
             noted.clear()
     tids, was_new = [disk.tid for disk in nodes.disks], pfs.is_new
-    shown = other_group.show(client)
-    may_begin = (shown is None or was_new) if client.is_soft else pfs.tid < EPOCH
+    tid_before = other_group.show(client)
+    may_begin = (tid_before is None or was_new) if client.is_soft else pfs.tid < EPOCH
     error = failures.mount(nodes, pfs, client.is_soft, nodes_in(client, absent))
-    other_group.hide(client, shown)
+    other_group.hide(client, tid_before)
     client.note_faults()
 
     voters = client.masters - nodes_in(client, absent)

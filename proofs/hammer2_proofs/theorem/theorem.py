@@ -15,8 +15,8 @@
 - **The port marks exactly the nodes that are not sound.** (C84)
 - **No lock and no reference is left over.** (C22, C25)
 
-A change *stands* if later calls must show it. A create or a move stands exactly if it succeeds. An edit, a delete or a
-rename stands as soon as a sound master has it, even if the call is then refused. All nodes are *sound* at the start:
+A change *stands* if later calls must show it. A create or a move stands if and only if it succeeds. An edit, a delete
+or a rename stands as soon as a sound master has it, even if the call is then refused. All nodes are *sound* at first:
 
     event                                                   afterwards, the node is
     -----------------------------------------------------   -----------------------------------------------------------

@@ -422,7 +422,8 @@ class Tree:
 
     def insert_inode(self, cparent: Cluster, key: int, flags: int) -> Cluster | None:
         """Insert with ``create``, which flags a super-root that it damages."""
-        return topology.create(self, cparent, None, key, 0, BrefType.INODE, INODE_BYTES, flags)[1]
+        _, created = topology.create(self, cparent, None, key, 0, BrefType.INODE, INODE_BYTES, flags)
+        return created
 
     def inode_unlock_ex(self, _ip: Inode, cluster: Cluster) -> None:
         """Unlock the result of ``inode_create``."""

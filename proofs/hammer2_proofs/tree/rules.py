@@ -171,7 +171,8 @@ class Client:
         elif call.function in ALL_OR_NOTHING:
             self._require_one_of([self.model], AS_BEFORE)
         else:
-            self._require_one_of((self._predict(call, changes)[1] for changes in range(ALL_CHANGES)), BEFORE_OR_AFTER)
+            predictions = (self._predict(call, changes) for changes in range(ALL_CHANGES))
+            self._require_one_of((model for _, model in predictions), BEFORE_OR_AFTER)
 
         self._require_a_fault(had_quorum and result != expected)
         marks = f"the marked nodes are {sorted(self.tree.pfs.behind)}"

@@ -2,11 +2,20 @@
 
 from dataclasses import dataclass, fields, is_dataclass
 from functools import cached_property
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hammer2_proofs.interpreter.circuit import Condition, atom, both, either, same
 from hammer2_proofs.interpreter.unknowns import Unknowns
-from hammer2_proofs.interpreter.values import Bytes, Number, Unusable, Value, Word, choose, options
+from hammer2_proofs.interpreter.values import (
+    Bytes,
+    Number,
+    Unusable,
+    Value,
+    Word,
+    choose,
+    options,
+    takes_its_first,
+)
 from hammer2_proofs.port.folder import Port
 from hammer2_spec.vocabulary import INODE_BYTES, NMASTERS_MAX, TID_MAX, BrefType, PfsType
 
@@ -28,6 +37,14 @@ def _equals(word: Word, number: int) -> Condition:
     return both(*[bit if number >> place & 1 else -bit for place, bit in enumerate(word.bits)])
 
 
+class _Wishes(NamedTuple):
+    """Conditions that make a counterexample plain, in the order in which z3 tries to meet them."""
+
+    first: list[Condition]
+    second: list[Condition]
+    last: list[Condition]
+
+
 class Arguments(Unknowns):
     """Arguments whose lists have at most so many entries. Two instances have the same unknowns."""
 
@@ -37,7 +54,7 @@ class Arguments(Unknowns):
         self._counters = port.counters()
         self.ranges: list[Condition] = []
         """The bounds of C's types."""
-        self._wishes: tuple[list[Condition], ...] = [], [], []
+        self._wishes = _Wishes([], [], [])
         self._chains: list[Any] = []
         self.by_name: Final[dict[str, Value]] = {name: getattr(self, name) for name in names}
 
@@ -52,7 +69,7 @@ class Arguments(Unknowns):
     def pfs(self) -> Any:
         """Any PFS."""
         types = self.beginning([self._role() for _ in self._slots])
-        self._wishes[0].extend([types.entries[0][0], *(-when for when, _ in reversed(types.entries))])
+        self._wishes.first.extend([types.entries[0][0], *(-when for when, _ in reversed(types.entries))])
         nmasters = self._number(0, NMASTERS_MAX, usual=1)
         return self._object(
             "Pfs", types=types, nmasters=nmasters, behind=self._any_slots(), unflushed=self._any_slots()
@@ -192,15 +209,15 @@ class Arguments(Unknowns):
         for each in known:
             if each not in names or isinstance(getattr(structure, each, None), property):
                 raise self._port.unfit_structure(name, f"{name} must be a dataclass with the plain field {each}")
-        made = object.__new__(structure)
+        instance = object.__new__(structure)
         unread = {each: Unusable(f"a vote may not read {name}.{each}; read it in a caller") for each in names}
         counters = {each: default for (owner, each), default in self._counters.items() if owner is structure}
-        made.__dict__.update(unread | counters | known)
-        return made
+        instance.__dict__.update(unread | counters | known)
+        return instance
 
     def _chain(self, ancestors: int) -> Any:
         kind, keys = self.word(8), {"key": self._number(0, 2**64 - 1), "keybits": self._number(0, 64)}
-        self._wishes[1].append(_equals(kind, BrefType.INODE))
+        self._wishes.second.append(_equals(kind, BrefType.INODE))
         bref = self._object("Blockref", type=kind, mirror_tid=self._tid(), **keys)
         parent = self._usually(None, self._chain(ancestors - 1)) if ancestors else None
         if ancestors == 1:  # the owner's tid is the same unknown in both cases, which spares z3 most comparisons
@@ -217,18 +234,18 @@ class Arguments(Unknowns):
 
     def _inode(self) -> Bytes:
         cells = [self.word(8) for _ in range(INODE_BYTES)]
-        self._wishes[1].extend(-bit for cell in cells for bit in reversed(cell.bits))
+        self._wishes.second.extend(-bit for cell in cells for bit in reversed(cell.bits))
         return Bytes([*cells], bytearray)
 
     def _role(self) -> Word:
         role = self.word(8)
-        self._wishes[0].append(either(*[_equals(role, each) for each in PfsType]))
-        self._wishes[2].extend([_equals(role, PfsType.MASTER), _equals(role, PfsType.SLAVE)])
+        self._wishes.first.append(either(*[_equals(role, each) for each in PfsType]))
+        self._wishes.last.extend([_equals(role, PfsType.MASTER), _equals(role, PfsType.SLAVE)])
         return role
 
     def _tid(self) -> Any:
         tid = self._bounded(0, TID_MAX)
-        self._wishes[2].extend(map(atom, (tid.term == 1, tid.term == 2, tid.term <= 9)))
+        self._wishes.last.extend(map(atom, (tid.term == 1, tid.term == 2, tid.term <= 9)))
         return tid
 
     def _error(self) -> Number:
@@ -236,7 +253,7 @@ class Arguments(Unknowns):
 
     def _number(self, low: int, high: int, usual: int = 0) -> Number:
         number = self._bounded(low, high)
-        self._wishes[1].extend(
+        self._wishes.second.extend(
             map(atom, (number.term == int(usual), number.term >= 0, number.term <= 1, number.term <= 9))
         )
         return number
@@ -248,12 +265,12 @@ class Arguments(Unknowns):
 
     def _word(self) -> Word:
         word = self.word(32)
-        self._wishes[0].extend(-bit for bit in reversed(word.bits))
+        self._wishes.first.extend(-bit for bit in reversed(word.bits))
         return word
 
     def _any_slots(self) -> Value:
         slots = self.subset(self._slots)
-        self._wishes[1].extend(-when for when, _ in slots.entries)
+        self._wishes.second.extend(-when for when, _ in slots.entries)
         return slots
 
     def _slot_or_none(self) -> Value:
@@ -262,15 +279,15 @@ class Arguments(Unknowns):
     def _usually(self, *leaves: Value) -> Value:
         """Return any of these leaves, and wish for the first."""
         value = self.one_of(*leaves)
-        self._wishes[1].append(options(value)[0][0])
+        self._wishes.second.append(takes_its_first(value))
         return value
 
     def _or_none(self, leaf: Value) -> Value:
         value = self.one_of(leaf, None)
-        self._wishes[2].append(value.options[0][0])
+        self._wishes.last.append(takes_its_first(value))
         return value
 
     def _wish_for_a_length(self, present: list[Condition]) -> None:
         """Wish that a list is as long as that of the roles."""
         roles = [when for when, _ in self.pfs.types.entries]
-        self._wishes[0].insert(0, both(*map(same, present, roles, strict=False)))
+        self._wishes.first.insert(0, both(*map(same, present, roles, strict=False)))

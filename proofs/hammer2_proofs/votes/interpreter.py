@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from hammer2_proofs.interpreter.circuit import FALSE, TRUE, Condition, both
 from hammer2_proofs.interpreter.comparisons import Relation
 from hammer2_proofs.interpreter.messages import Messages
-from hammer2_proofs.interpreter.runs import Ending
+from hammer2_proofs.interpreter.runs import FailingPath
 from hammer2_proofs.interpreter.values import (
     CONSTANT,
     Choice,
@@ -41,7 +41,7 @@ class _Call(NamedTuple):
     names: dict[str, Value]
     """They are kept, because a key has their addresses."""
     results: Items
-    endings: list[Ending]
+    failing_paths: list[FailingPath]
     read: set[int]
     visits: Visits
 
@@ -124,9 +124,11 @@ class VoteInterpreter(Messages):
             self._impure.add(function)
             return super().run(function, names)
         path = self.path
-        self.spend(len(call.endings))
+        self.spend(len(call.failing_paths))
         self.visited.append((call.visits, path))
-        self.failures += [replace(each, when=when) for each in call.endings if (when := both(path, each.when)) != FALSE]
+        self.failures += [
+            replace(each, when=when) for each in call.failing_paths if (when := both(path, each.when)) != FALSE
+        ]
         for watch in self._watches:
             watch.read |= call.read | {*map(id, names.values())}
         result = self.join(call.results)

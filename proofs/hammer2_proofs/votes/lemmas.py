@@ -22,7 +22,8 @@ def with_a_majority(cluster: Any) -> set[int]:
 
 def at_most_one_tid_has_a_majority(cluster: Any) -> bool:
     """Any two majorities overlap."""
-    slots, agreeing = as_view(cluster)[0], with_a_majority(cluster)
+    slots, _ = as_view(cluster)
+    agreeing = with_a_majority(cluster)
     return all(slots[i].tid == slots[j].tid for i in agreeing for j in agreeing)
 
 

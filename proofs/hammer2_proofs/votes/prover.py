@@ -21,11 +21,11 @@ from hammer2_proofs.interpreter.circuit import (
     plainest,
     solve,
 )
-from hammer2_proofs.interpreter.runs import SET_ORDER, Ending, Failure, Refusal
+from hammer2_proofs.interpreter.runs import SET_ORDER, FailingPath, Failure, Unsupported
 from hammer2_proofs.interpreter.values import Value, concrete, is_object, options
 from hammer2_proofs.interpreter.visits import Statement, Visits, reached
 from hammer2_proofs.port.folder import Port, postconditions_of, preconditions_of
-from hammer2_proofs.port.goal import Goal, Kind
+from hammer2_proofs.port.goal import Goal, GoalKind
 from hammer2_proofs.smt.obligations import MOSTLY_BOOLEAN
 from hammer2_proofs.votes import theorems
 from hammer2_proofs.votes.arguments import Arguments
@@ -39,24 +39,24 @@ SIMPLE_SECONDS: Final = 60
 """The limit for a query that does not depend on the copy."""
 
 
-class Outcome(NamedTuple):
+class Evaluation(NamedTuple):
     """The ways in which some code can end, and its value in all other runs."""
 
-    endings: list[Ending]
+    failing_paths: list[FailingPath]
     value: Value
 
     @property
     def accepts(self) -> Condition:
         """The condition that a contract is true, and raises nothing."""
-        return both(self.value, *[-each.when for each in self.endings])
+        return both(self.value, *[-each.when for each in self.failing_paths])
 
     @property
-    def refusals(self) -> list[Ending]:
-        """The refusals that no exception precedes."""
-        found: list[Ending] = []
+    def unsupported(self) -> list[FailingPath]:
+        """The unsupported lines that no exception precedes."""
+        found: list[FailingPath] = []
         has_failed = FALSE
-        for each in self.endings:
-            if isinstance(each, Refusal):
+        for each in self.failing_paths:
+            if isinstance(each, Unsupported):
                 found.append(replace(each, when=both(each.when, -has_failed)))
             else:
                 has_failed = either(has_failed, each.when)
@@ -82,7 +82,7 @@ class Prover:
         self._port, self._original = port, original
         self._new_arguments = partial(Arguments, port, slots, names)
         self._arguments = self._new_arguments()
-        self._calls: dict[object, Outcome] = {}
+        self._calls: dict[object, Evaluation] = {}
         self._with_postconditions: set[Subject] = set()
         self._visits: Visits = []
         """Those of the calls. A contract is also run on results that no call returns."""
@@ -111,18 +111,18 @@ class Prover:
         """Yield the goals that each precondition accepts all valid calls, and that together they accept no other."""
         function, replay = self._function_of(subject), self._replay(subject)
         names = subject.parameters(function, self._arguments.by_name)
-        together = Outcome([], TRUE)
+        together = Evaluation([], TRUE)
         for condition in preconditions_of(function):
             found = self._holds(condition, names)
-            together = Outcome(together.endings + found.endings, both(together.value, found.value))
-            yield self._goal(subject, condition, Kind.PRECONDITION, found, partial(replay.rejection, condition))
+            together = Evaluation(together.failing_paths + found.failing_paths, both(together.value, found.value))
+            yield self._goal(subject, condition, GoalKind.PRECONDITION, found, partial(replay.rejection, condition))
         for wanted in preconditions_of(self._original.function(subject.name)):
-            claim = Outcome(together.refusals, implies(together.accepts, self._is_valid))
+            claim = Evaluation(together.unsupported, implies(together.accepts, self._is_valid))
             own, acceptance = (
                 self._namesake(function, wanted, preconditions_of),
                 partial(replay.acceptance, self._valid),
             )
-            yield self._goal(subject, own, Kind.STRENGTH, claim, acceptance, of_any_call=True)
+            yield self._goal(subject, own, GoalKind.STRENGTH, claim, acceptance, of_any_call=True)
 
     def postconditions(self, subject: Subject) -> Iterator[Goal]:
         """Yield a goal for each postcondition of a pure function."""
@@ -132,9 +132,9 @@ class Prover:
         names = self._with_a_result(subject, call.value.get("result"))
         for condition in postconditions_of(function):
             found = self._holds(condition, names)
-            claim = Outcome(call.endings + found.endings, found.value)
+            claim = Evaluation(call.failing_paths + found.failing_paths, found.value)
             yield self._goal(
-                subject, condition, Kind.POSTCONDITION, claim, partial(self._replay(subject).breach, condition)
+                subject, condition, GoalKind.POSTCONDITION, claim, partial(self._replay(subject).breach, condition)
             )
 
     def strength(self, subject: Subject, result: str) -> Iterator[Goal]:
@@ -146,20 +146,22 @@ class Prover:
             found, demanded = self._holds(own, names), self._holds(wanted, known | {"result": known[result]})
             is_broken = demanded._replace(value=-demanded.value).accepts
             # Where the original may raise an exception, by the order of a set, it demands nothing.
-            unknown = [each for each in demanded.refusals if each.cause != SET_ORDER]
-            unknown += [replace(each, when=both(each.when, is_broken)) for each in found.refusals]
-            claim = Outcome(unknown, -both(found.accepts, is_broken))
+            unknown = [each for each in demanded.unsupported if each.cause != SET_ORDER]
+            unknown += [replace(each, when=both(each.when, is_broken)) for each in found.unsupported]
+            claim = Evaluation(unknown, -both(found.accepts, is_broken))
             weakness = partial(self._replay(subject).weakness, own, wanted, result)
-            yield self._goal(subject, own, Kind.STRENGTH, claim, weakness)
+            yield self._goal(subject, own, GoalKind.STRENGTH, claim, weakness)
 
     def theorem(self, subject: Subject, theorem: Function, **fixed: Value) -> Goal:
         """Return the goal of a theorem with some arguments fixed."""
         call = self._call(subject, fixed)
         fixed["function"] = self._function_of(subject)
-        found = self._holds(theorem, self._arguments.by_name | fixed | call.value) if call.value else Outcome([], TRUE)
-        claim = Outcome(call.endings + found.endings, found.value)
+        found = (
+            self._holds(theorem, self._arguments.by_name | fixed | call.value) if call.value else Evaluation([], TRUE)
+        )
+        claim = Evaluation(call.failing_paths + found.failing_paths, found.value)
         violation = partial(self._replay(subject).violation, theorem, fixed)
-        return self._goal(subject, theorem, Kind.REFERENCE, claim, violation)
+        return self._goal(subject, theorem, GoalKind.REFERENCE, claim, violation)
 
     # The symbolic runs
 
@@ -187,12 +189,12 @@ class Prover:
                 return condition
         raise self._port.unfit(function, f"{function.__name__} lacks the contract {wanted.__name__}")
 
-    def _outcome(self, action: Callable[[], Value], otherwise: Value) -> Outcome:
+    def _outcome(self, action: Callable[[], Value], otherwise: Value) -> Evaluation:
         self._interpreter.failures = []
         found = self._interpreter.under(TRUE, action)
-        return Outcome(self._interpreter.failures, found[0][1] if found else otherwise)
+        return Evaluation(self._interpreter.failures, found[0][1] if found else otherwise)
 
-    def _call(self, subject: Subject, fixed: Names) -> Outcome:
+    def _call(self, subject: Subject, fixed: Names) -> Evaluation:
         """Call a function, or a procedure on arguments of its own. The value has the further names of a theorem."""
         interpreter, function = self._interpreter, self._function_of(subject)
         key = subject, *[fixed.get(name, name) for name in subject.arguments]
@@ -231,7 +233,7 @@ class Prover:
         old: Names = self._outcome(partial(self._interpreter.snapshots, function, names), {}).value
         return names | old | {"result": result}
 
-    def _holds(self, theorem: Function, names: Names) -> Outcome:
+    def _holds(self, theorem: Function, names: Names) -> Evaluation:
         interpreter = self._interpreter
 
         def holds() -> Condition:
@@ -249,8 +251,8 @@ class Prover:
         self,
         subject: Subject,
         theorem: Function,
-        kind: Kind,
-        claim: Outcome,
+        kind: GoalKind,
+        claim: Evaluation,
         replay: Callable[[Callable[[], dict[str, Any]]], str],
         *,
         of_any_call: bool = False,
@@ -259,27 +261,29 @@ class Prover:
         function, sizes = self._function_of(subject), self._interpreter.sizes
 
         def counterexample(seconds: float) -> str | None:
-            proved, endings = {*self._proved}, [*claim.endings, Failure(-claim.value, "", 0, "")]
-            endings = [each for each in endings if implies(assumed, -each.when) not in proved]
-            question = [*self._arguments.ranges, assumed, either(*[each.when for each in endings])]
+            proved, failing_paths = {*self._proved}, [*claim.failing_paths, Failure(-claim.value, "", 0, "")]
+            failing_paths = [each for each in failing_paths if implies(assumed, -each.when) not in proved]
+            question = [*self._arguments.ranges, assumed, either(*[each.when for each in failing_paths])]
             model = solve(question, seconds, MOSTLY_BOOLEAN)  # many goals are quicker without the lemmas
             for facts in ([*self._proved, *sizes.laws], sizes.definitions):
                 question += facts
                 model = model and solve(question, seconds, MOSTLY_BOOLEAN)
             if model is None:
-                self._proved += dict.fromkeys(implies(assumed, -each.when) for each in endings)
+                self._proved += dict.fromkeys(implies(assumed, -each.when) for each in failing_paths)
                 return None
-            first = next(place for place, each in enumerate(endings) if model.holds(each.when))
-            ending = endings[first]
-            if isinstance(ending, Refusal):
-                if self._port.has(ending.file):
-                    raise self._port.outside_the_dialect(ending.file, ending.line, ending.cause)
-                raise self._port.unfit(function, f"{function.__name__} does not fit {theorem.__name__}: {ending.cause}")
-            question += [ending.when, *[-each.when for each in endings[:first]]]
+            first = next(place for place, each in enumerate(failing_paths) if model.holds(each.when))
+            failing = failing_paths[first]
+            if isinstance(failing, Unsupported):
+                if self._port.has(failing.file):
+                    raise self._port.outside_the_dialect(failing.file, failing.line, failing.cause)
+                raise self._port.unfit(
+                    function, f"{function.__name__} does not fit {theorem.__name__}: {failing.cause}"
+                )
+            question += [failing.when, *[-each.when for each in failing_paths[:first]]]
             return replay(partial(self._values, plainest(model, question, self._arguments.wishes)))
 
         code = theorem.__code__
-        place = f"{self._port.shown(code.co_filename)}:{code.co_firstlineno}"
+        place = f"{self._port.short_path(code.co_filename)}:{code.co_firstlineno}"
         statement = " ".join((inspect.getdoc(theorem) or "").split())
         return Goal(subject.function, theorem.__name__, statement, place, kind, counterexample, self._reached)
 

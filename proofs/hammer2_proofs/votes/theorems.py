@@ -135,7 +135,7 @@ def a_refusal_ends_the_access(cluster: Any, result: Any) -> Equal:
 
 
 def answers_tell_elements_apart(function: Callable[[Any], Hashable], chain: Any, other: Any, result: Hashable) -> bool:
-    """Two chains give the same answer exactly if their type, keys and size are equal. Only no chain gives None."""
+    """Two chains give the same answer if and only if their type, keys and size are equal. Only no chain gives None."""
     if chain is None or other is None:
         return (result is None) == (chain is None)
     has_its_keys = chain.bref.key == other.bref.key and chain.bref.keybits == other.bref.keybits

@@ -21,9 +21,9 @@ from hammer2_proofs.interpreter.circuit import GaveUp, Undecided, scope
 from hammer2_proofs.interpreter.limits import Refused
 from hammer2_proofs.interpreter.visits import Statement
 from hammer2_proofs.port.copies import require_functions
-from hammer2_proofs.port.finding import Finding, Verdict
+from hammer2_proofs.port.finding import Confirmation, Finding
 from hammer2_proofs.port.folder import Port
-from hammer2_proofs.port.goal import Answer, Goal, Kind
+from hammer2_proofs.port.goal import Answer, Goal, GoalKind
 from hammer2_proofs.port.reach import Reach
 from hammer2_proofs.smt.obligations import Status
 from hammer2_proofs.support.paths import PLAIN_PORT
@@ -167,7 +167,7 @@ class Proof:
         """Return the answer to a goal and the statements that are reached, or else the cause of a refusal."""
         statement = f"z3 has examined the step {case.step} on {case.nodes}."
         prove = partial(induction.prove, case.step)
-        goal = Goal(case.step, THEOREM, statement, PLACE, Kind.INDUCTION, prove, induction.reached)
+        goal = Goal(case.step, THEOREM, statement, PLACE, GoalKind.INDUCTION, prove, induction.reached)
         try:
             with scope():
                 answer = self._answer(goal, case.slots)
@@ -183,17 +183,17 @@ class Proof:
         with closing(findings_for(self.folder, groups, masters)) as findings:
             for finding in findings:
                 self.findings.append(finding)
-                if finding.verdict is Verdict.REFUTED:
+                if finding.verdict is Confirmation.REFUTED:
                     rule, _, detail = finding.detail.partition("\n")
                     rule = f'"{rule}"' if " " in rule else rule
                     status, statement = Status.REFUTED, "CrossHair found this call, and Python has executed it:"
-                elif finding.verdict is Verdict.NEVER_CALLED:
+                elif finding.verdict is Confirmation.NEVER_CALLED:
                     rule, detail = "its contract", finding.detail
                     status, statement = Status.UNDECIDED, "CrossHair has found no call to check."
                 else:
                     continue
                 place = f"one call on {counted(masters, 'master')}"
-                answer = Answer(finding.function, rule, statement, place, Kind.CONTRACT, masters, status, 0, detail)
+                answer = Answer(finding.function, rule, statement, place, GoalKind.CONTRACT, masters, status, 0, detail)
                 return self._record(answer, set())
         return ExitStatus.AGREE
 
@@ -204,7 +204,7 @@ class Proof:
                 statement = "z3 has proved the theorem within its bounds, but this run goes beyond them."
                 place = f"test --only {request.only}"
                 answer = Answer(
-                    "the copy", "a test", statement, place, Kind.TEST, MAXCLUSTER, Status.REFUTED, 0, report
+                    "the copy", "a test", statement, place, GoalKind.TEST, MAXCLUSTER, Status.REFUTED, 0, report
                 )
                 return self._record(answer, set())
         return ExitStatus.AGREE
@@ -222,7 +222,7 @@ class Proof:
 
     def theorems(self, slots: int) -> list[Answer]:
         """Return the answers on the votes and the marks for one number of slots."""
-        others = Kind.STRENGTH, Kind.INDUCTION, Kind.CONTRACT, Kind.TEST
+        others = GoalKind.STRENGTH, GoalKind.INDUCTION, GoalKind.CONTRACT, GoalKind.TEST
         return [answer for answer in self.answers if answer.slots == slots and answer.kind not in others]
 
     @property

@@ -48,7 +48,7 @@ def references_and_locks_are_conserved(OLD: Old) -> Holds:
 
 
 def a_cluster_is_freed_with_its_last_reference(result: object, OLD: Old) -> Holds:
-    """A cluster is freed exactly if it has no reference. A new one is freed or returned."""
+    """A cluster is freed if and only if it has no reference. A new one is freed or returned."""
     freed = OLD.entry.last_calls("kfree")
     returned = result if isinstance(result, tuple) else (result,)
     for cluster in _clusters(OLD):

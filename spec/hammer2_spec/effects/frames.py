@@ -254,7 +254,9 @@ def no_call_of_another_kind_is_made(call: Observed) -> Holds:
     for logged in call.old.entry.calls(*GUARDED_CALLS):
         if logged.name not in call.frame.calls:
             return Breach(Stage.CALLS, f"a call of the kind `{logged.name}`", "made", "left out")
-    for awaited, _ in () if "lock" in call.frame.calls else waits(call.old):
+    if "lock" in call.frame.calls:
+        return True
+    for awaited, _ in waits(call.old):
         return Breach(Stage.CALLS, f"chain_lock of {chain_text(awaited)}", "called", "left out")
     return True
 
@@ -270,7 +272,9 @@ def _writable_in_all(call: Observed) -> set[int]:
 def _written_chains(call: Observed) -> list[ChainView]:
     """Return the chains that a write may change: those that it inserts, or else the writable members."""
     if "create" in call.frame.calls or "inode_create" in call.frame.calls:
-        return [made.result for made in call.old.entry.calls("create", "inode_create") if not made.has_failed]
+        return [
+            creation.result for creation in call.old.entry.calls("create", "inode_create") if not creation.has_failed
+        ]
     return [chain for slot, chain in _members_before(call, call.cluster).items() if slot in _writable_in_all(call)]
 
 
@@ -304,7 +308,9 @@ def each_slot_keeps_its_element(call: Observed) -> Holds:
     for cluster in call.arguments:
         before = _members_before(call, cluster)
         is_scanned = cluster is not call.cparent and "search" in call.frame.calls
-        for slot, chain in () if is_scanned else members_of(cluster).items():
+        if is_scanned:
+            continue
+        for slot, chain in members_of(cluster).items():
             if slot not in before or owner_of(chain) is not owner_of(before[slot]):
                 return Change(before.get(slot), chain).forbidden(f"slot {slot} of {call.name_of(cluster)}", chain_text)
     return True
@@ -331,7 +337,9 @@ def _has_lost_its_soft_masters(call: Observed, cluster: ClusterView) -> bool:
 
 def no_other_member_takes_over_from_a_failed_soft_master(call: Observed) -> Holds:
     """All members leave a cluster with its last soft master, because they lack its writes (F50)."""
-    for cluster in call.arguments if call.on.semantics.no_soft_fallback else ():
+    if not call.on.semantics.no_soft_fallback:
+        return True
+    for cluster in call.arguments:
         if _has_lost_its_soft_masters(call, cluster) and chains_of(cluster):
             return same_slots(call.name_of(cluster), members_of(cluster), (), lambda: ", without a soft master")
     return True

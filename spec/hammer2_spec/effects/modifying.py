@@ -49,7 +49,7 @@ def each_writable_member_is_modified(
 def the_result_is_the_data_of_the_focus_exactly_on_success(
     cluster: ClusterView, result: ChainView | None, OLD: Old
 ) -> Holds:
-    """It succeeds exactly if the cluster still has the WRHARD or WRSOFT that it had. Otherwise it returns NULL."""
+    """It succeeds if and only if the cluster still has the WRHARD or WRSOFT that it had. Otherwise it returns NULL."""
     expected = cluster.focus if cluster.flags & granted_access(OLD) else None
     allowed = "the focus" if expected else "because the cluster has lost its write access, or had none"
     return result is expected or Breach(
@@ -72,10 +72,10 @@ def success_marks_the_inode(ip: InodeView, result: ChainView | None, OLD: Old) -
 
 def _is_called(call: Call, old: Old, *, is_required: bool, is_permitted: bool) -> Holds:
     """Require or permit a call, and no other one of its name."""
-    made = set(old.entry.calls(call.name))
-    if made - {call}:
+    own_calls = set(old.entry.calls(call.name))
+    if own_calls - {call}:
         return Breach(Stage.RESULT, call.name, "called with other arguments", "called only with the caller's")
-    if made:
+    if own_calls:
         return is_permitted or Breach(Stage.RESULT, call.name, "called", "left out")
     return not is_required or Breach(Stage.RESULT, call.name, "left out", "called")
 
@@ -87,7 +87,7 @@ def only_success_repoints_the_inode(ip: InodeView, cluster: ClusterView, result:
 
 
 def success_dirties_the_vnode(ip: InodeView, result: ChainView | None, OLD: Old) -> Holds:
-    """It calls `vsetisdirty` exactly if the inode has a vnode. A failure may do the same."""
+    """It calls `vsetisdirty` if and only if the inode has a vnode. A failure may do the same."""
     return _is_called(Call("vsetisdirty", ip), OLD, is_required=ip.vp and result is not None, is_permitted=ip.vp)
 
 

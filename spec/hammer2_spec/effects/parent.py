@@ -89,8 +89,9 @@ def _deciding_foci(on: RunnerView, cluster: ClusterView, voters: Collection[int]
         is_replaced = on.semantics.replaced_focus and focus not in voters
         if not (is_replaced and soft):
             yield focus
-        for preferred in ((*soft,) or (None,)) if is_replaced else ():
-            yield from foci_among(on, cluster, members, failed, preferred)
+        if is_replaced:
+            for preferred in (*soft,) or (None,):
+                yield from foci_among(on, cluster, members, failed, preferred)
 
 
 def _ballot(on: RunnerView, cluster: ClusterView, result: ClusterView, old: Old) -> _Ballot:

@@ -61,7 +61,7 @@ def _error_free_slots(old: Old) -> set[int]:
 
 
 def _taking_slots(ocluster: ClusterView, old: Old) -> set[int]:
-    sources = [made.source for made in _snapshots(ocluster, old)]
+    sources = [snapshot.source for snapshot in _snapshots(ocluster, old)]
     return {slot for slot, chain in members_of(ocluster).items() if chain in sources}
 
 
@@ -102,7 +102,7 @@ def every_writable_member_has_a_flushed_snapshot(on: RunnerView, ocluster: Clust
     required = _error_free_slots(OLD).intersection(_readable_after_the_ascent(on, ocluster, OLD))
     writable = writing.writable_members(on, ocluster).items()
     required |= {slot for slot, root in writable if root.hmp not in failed and not _is_below_damage(on, root)}
-    sources = {made.source for made in _snapshots(ocluster, OLD) if made.root.parent is not None}
+    sources = {snapshot.source for snapshot in _snapshots(ocluster, OLD) if snapshot.root.parent is not None}
     took = {slot for slot, chain in members_of(ocluster).items() if chain in sources}
     subject = "the set of members with a flushed snapshot"
     return required <= took or Breach(Stage.DECISION, subject, set_text(took), f"at least {set_text(required)}")
@@ -110,13 +110,15 @@ def every_writable_member_has_a_flushed_snapshot(on: RunnerView, ocluster: Clust
 
 def only_writable_members_have_a_snapshot(on: RunnerView, ocluster: ClusterView, result: int, OLD: Old) -> Holds:
     """The vote that counts follows the locks of the super-roots, for which the source is unlocked."""
+    if result:
+        return True
     selected = _readable_after_the_ascent(on, ocluster, OLD).items()
     permitted = {root for slot, root in selected if quorum_rules.type_in(ocluster, slot) == PfsType.MASTER}
     permitted.update(writing.writable_members(on, ocluster).values())
-    for made in () if result else _snapshots(ocluster, OLD):
-        if made.root.parent is not None and made.source not in permitted:
-            allowed = f"left out, because {chain_text(made.source)} is not writable"
-            return Breach(Stage.MEMBERS, f"the snapshot on node {made.source.hmp}", "taken", allowed)
+    for snapshot in _snapshots(ocluster, OLD):
+        if snapshot.root.parent is not None and snapshot.source not in permitted:
+            allowed = f"left out, because {chain_text(snapshot.source)} is not writable"
+            return Breach(Stage.MEMBERS, f"the snapshot on node {snapshot.source.hmp}", "taken", allowed)
     return True
 
 
@@ -133,20 +135,24 @@ def the_source_keeps_its_focus(on: RunnerView, ocluster: ClusterView, OLD: Old) 
     return has_a_permitted_focus(on, "cluster", ocluster, follows, "its focus at the call")
 
 
-def _wrong_field(field: str, made: _Snapshot, found: object, allowed: object) -> Breach:
-    return Breach(Stage.RESULT, f"{field} of {chain_text(made.root)} at its flush", found, allowed)
+def _wrong_field(field: str, snapshot: _Snapshot, found: object, allowed: object) -> Breach:
+    return Breach(Stage.RESULT, f"{field} of {chain_text(snapshot.root)} at its flush", found, allowed)
 
 
 def each_snapshot_has_the_content_and_tid_of_its_own_node(ocluster: ClusterView, OLD: Old) -> Holds:
     """A block table holds the offsets of one disk, so it must not come from another node (L1190-1193)."""
-    for made in _snapshots(ocluster, OLD):
-        source = made.source
-        if _is_below(made.root, source):
+    for snapshot in _snapshots(ocluster, OLD):
+        source = snapshot.source
+        if _is_below(snapshot.root, source):
             continue  # the snapshot of a super-root changes its own source
-        if source.data is None or made.data[BLOCK_TABLE] != source.data[BLOCK_TABLE]:
-            return _wrong_field("the block table", made, "different", f"bytes 0x200 to 0x3ff of {chain_text(source)}")
-        if made.tid != source.bref.mirror_tid:
-            return _wrong_field("`mirror_tid`", made, made.tid, f"{source.bref.mirror_tid}, as in {chain_text(source)}")
+        if source.data is None or snapshot.data[BLOCK_TABLE] != source.data[BLOCK_TABLE]:
+            return _wrong_field(
+                "the block table", snapshot, "different", f"bytes 0x200 to 0x3ff of {chain_text(source)}"
+            )
+        if snapshot.tid != source.bref.mirror_tid:
+            return _wrong_field(
+                "`mirror_tid`", snapshot, snapshot.tid, f"{source.bref.mirror_tid}, as in {chain_text(source)}"
+            )
     return True
 
 
@@ -156,15 +162,15 @@ def _is_below(chain: ChainView, ancestor: ChainView) -> bool:
 
 def each_snapshot_is_the_root_of_a_master_pfs(ocluster: ClusterView, OLD: Old) -> Holds:
     """Its `op_flags` and its `bflags` have PFSROOT, its type is MASTER, and its subtype SNAPSHOT (L1158-1180)."""
-    for made in _snapshots(ocluster, OLD):
+    for snapshot in _snapshots(ocluster, OLD):
         for field, found, allowed in (
-            ("PFSROOT in `bflags`", made.flags & BrefFlag.PFSROOT, BrefFlag.PFSROOT),
-            ("PFSROOT in `op_flags`", made.data[OP_FLAGS] & OpFlag.PFSROOT, OpFlag.PFSROOT),
-            ("`pfs_type`", made.data[PFS_TYPE.start], PfsType.MASTER),
-            ("`pfs_subtype`", made.data[PFS_SUBTYPE.start], PfsSubtype.SNAPSHOT),
+            ("PFSROOT in `bflags`", snapshot.flags & BrefFlag.PFSROOT, BrefFlag.PFSROOT),
+            ("PFSROOT in `op_flags`", snapshot.data[OP_FLAGS] & OpFlag.PFSROOT, OpFlag.PFSROOT),
+            ("`pfs_type`", snapshot.data[PFS_TYPE.start], PfsType.MASTER),
+            ("`pfs_subtype`", snapshot.data[PFS_SUBTYPE.start], PfsSubtype.SNAPSHOT),
         ):
             if found != allowed:
-                return _wrong_field(field, made, found, f"{allowed.value} {allowed.name}")
+                return _wrong_field(field, snapshot, found, f"{allowed.value} {allowed.name}")
     return True
 
 
@@ -179,21 +185,25 @@ def each_inode_is_created_as_a_root_of_that_name(name: str, OLD: Old) -> Holds:
 
 def each_snapshot_is_modified(ocluster: ClusterView, OLD: Old) -> Holds:
     """A flush writes no edit of a chain that has not had `chain_modify`."""
-    for made in _snapshots(ocluster, OLD):
-        if made.root not in OLD.entry.last_calls("modify"):
-            return Breach(Stage.CALLS, f"chain_modify of {chain_text(made.root)}", "left out", "called before the edit")
+    for snapshot in _snapshots(ocluster, OLD):
+        if snapshot.root not in OLD.entry.last_calls("modify"):
+            return Breach(
+                Stage.CALLS, f"chain_modify of {chain_text(snapshot.root)}", "left out", "called before the edit"
+            )
     return True
 
 
 def each_snapshot_keeps_its_other_flags(ocluster: ClusterView, OLD: Old) -> Holds:
     """The flags that `inode_create` has set stay, in `op_flags` and in the blockref."""
     new_inodes = OLD.entry.last_calls("new inode")
-    for made in _snapshots(ocluster, OLD):
-        data, flags = new_inodes[made.root].arguments
-        if made.data[OP_FLAGS] != data[OP_FLAGS] | OpFlag.PFSROOT:
-            return _wrong_field("`op_flags`", made, hex(made.data[OP_FLAGS]), hex(data[OP_FLAGS] | OpFlag.PFSROOT))
-        if made.flags != flags | BrefFlag.PFSROOT:
-            return _wrong_field("`bflags`", made, hex(made.flags), hex(flags | BrefFlag.PFSROOT))
+    for snapshot in _snapshots(ocluster, OLD):
+        data, flags = new_inodes[snapshot.root].arguments
+        if snapshot.data[OP_FLAGS] != data[OP_FLAGS] | OpFlag.PFSROOT:
+            return _wrong_field(
+                "`op_flags`", snapshot, hex(snapshot.data[OP_FLAGS]), hex(data[OP_FLAGS] | OpFlag.PFSROOT)
+            )
+        if snapshot.flags != flags | BrefFlag.PFSROOT:
+            return _wrong_field("`bflags`", snapshot, hex(snapshot.flags), hex(flags | BrefFlag.PFSROOT))
     return True
 
 
@@ -206,14 +216,16 @@ def each_new_inode_is_unlocked(OLD: Old) -> Holds:
 def all_snapshots_share_two_new_ids(ocluster: ClusterView, OLD: Old) -> Holds:
     """The filesystem id and the cluster id differ from each other, from zero and from those of the source."""
     snapshots = _snapshots(ocluster, OLD)
-    for made in snapshots:
+    for snapshot in snapshots:
         for name, field, other in ("`pfs_fsid`", PFS_FSID, PFS_CLID), ("`pfs_clid`", PFS_CLID, PFS_FSID):
-            found, first = made.data[field], snapshots[0].data[field]
-            inherited = None if made.source.data is None else made.source.data[field]
-            if not any(found) or found in (inherited, made.data[other]):
-                return _wrong_field(name, made, found.hex(), "a new id of its own")
+            found, first = snapshot.data[field], snapshots[0].data[field]
+            inherited = None if snapshot.source.data is None else snapshot.source.data[field]
+            if not any(found) or found in (inherited, snapshot.data[other]):
+                return _wrong_field(name, snapshot, found.hex(), "a new id of its own")
             if found != first:
-                return _wrong_field(name, made, found.hex(), f"{first.hex()}, as in {chain_text(snapshots[0].root)}")
+                return _wrong_field(
+                    name, snapshot, found.hex(), f"{first.hex()}, as in {chain_text(snapshots[0].root)}"
+                )
     return True
 
 
@@ -222,7 +234,7 @@ def a_failed_snapshot_is_destroyed(ocluster: ClusterView, result: int, OLD: Old)
 
     A root stays only if its super-root has an error.
     """
-    kept = [made.root for made in _snapshots(ocluster, OLD) if result == 0]
+    kept = [snapshot.root for snapshot in _snapshots(ocluster, OLD) if result == 0]
     deletions = OLD.entry.last_calls("delete")
     for root in (call.result for call in OLD.entry.calls("inode_create") if not call.has_failed):
         if root in deletions:

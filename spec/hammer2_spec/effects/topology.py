@@ -115,8 +115,10 @@ def each_writable_member_is_created_as_requested(
 ) -> Holds:
     """On success, `chain_create` has had the parent's PFS, not the transaction's, and the caller's other arguments."""
     element = element_in(result)
+    if element is None:
+        return True
     created = {call.result: call.arguments for call in OLD.entry.calls("create")}
-    for slot, chain in () if element is None else writable_members(on, element).items():
+    for slot, chain in writable_members(on, element).items():
         if chain not in created:
             return lacks_the_write(slot)
         pmp, *others = created[chain]
@@ -168,9 +170,11 @@ def success_gives_a_writable_element(on: RunnerView, result: Created) -> Holds:
 def a_failed_creation_is_undone(supplied: ClusterView | None, result: Created, OLD: Old) -> Holds:
     """Each node that took the element gets `chain_delete`: with PERMANENT for a new chain, and 0 for a supplied one."""
     error, _ = result
+    if not error:
+        return True
     flags = Delete.PERMANENT if supplied is None else 0
     deleted = [call.target for call in OLD.entry.calls("delete") if call.arguments == (flags,)]
-    for call in OLD.entry.calls("create") if error else ():
+    for call in OLD.entry.calls("create"):
         if not call.has_failed and call.result not in deleted:
             other = OLD.entry.last_calls("delete").get(call.result)
             found = f"called with the flags {flags_text(other.arguments[0], Delete)}" if other else "left out"
@@ -198,8 +202,10 @@ def a_parent_that_has_not_failed_stays(on: RunnerView, cparent: ClusterView, res
 def a_parent_that_has_failed_loses_its_vote(on: RunnerView, cparent: ClusterView, result: Created, OLD: Old) -> Holds:
     """After a success, its directory lacks the element. So it leaves the parent, or its node is marked."""
     error, _ = result
+    if error:
+        return True
     error_free = error_free_members(on.semantics, cparent)
-    for slot, call in () if error else creations(cparent, OLD).items():
+    for slot, call in creations(cparent, OLD).items():
         if call.has_failed and slot in error_free and slot in OLD.able:
             return Breach(
                 Stage.MARKS, f"slot {slot} of cparent", "error-free, without the element", "removed or marked"
@@ -280,8 +286,10 @@ def a_member_that_fails_leaves_the_parent_too(
     on: RunnerView, cparent: ClusterView, cluster: ClusterView, OLD: Old
 ) -> Holds:
     """If another node took the element, this one must not vote on the directory again. A mark does as well."""
+    if not taking_slots(cluster, OLD):
+        return True
     members, parents = error_free_members(on.semantics, cluster), error_free_members(on.semantics, cparent)
-    for slot in OLD.able if taking_slots(cluster, OLD) else ():
+    for slot in OLD.able:
         if (slot in members) != (slot in parents):
             found = f"error-free only in {'cluster' if slot in members else 'cparent'}"
             return Breach(Stage.MARKS, f"slot {slot}", found, "error-free in both clusters, or in neither")

@@ -42,7 +42,9 @@ def a_write_that_too_few_can_take_goes_to_no_node(OLD: Old) -> Holds:
 
     Otherwise the write would be refused, and yet mark the other nodes.
     """
-    for call in OLD.entry.calls("create", *_WRITES) if OLD.is_hopeless else ():
+    if not OLD.is_hopeless:
+        return True
+    for call in OLD.entry.calls("create", *_WRITES):
         return Breach(Stage.CALLS, f"chain_{call.name}", "called", "left out, because too few members can take it")
     return True
 
@@ -163,7 +165,7 @@ def a_write_fails_exactly_if_it_loses_its_access(cluster: ClusterView, result: i
 def a_write_fails_exactly_if_too_few_members_take_it(
     on: RunnerView, cluster: ClusterView, result: int, OLD: Old, cparent: ClusterView | None = None
 ) -> Holds:
-    """It succeeds exactly if the cluster still has the WRHARD or WRSOFT that all arguments had at the call.
+    """It succeeds if and only if the cluster still has the WRHARD or WRSOFT that all arguments had at the call.
 
     A write that too few members can take may also fail and leave the access, if it has changed no writable member.
     """

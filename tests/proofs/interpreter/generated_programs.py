@@ -9,7 +9,7 @@ import z3
 
 from hammer2_proofs.interpreter.circuit import TRUE, Model, scope, term
 from hammer2_proofs.interpreter.interpreter import Interpreter
-from hammer2_proofs.interpreter.runs import Refusal
+from hammer2_proofs.interpreter.runs import Unsupported
 from hammer2_proofs.interpreter.unknowns import Unknowns
 from hammer2_proofs.interpreter.values import (
     Bytes,
@@ -204,17 +204,17 @@ def compare_with_cpython(seed, folder, models=12):
         observe_the_order(interpreter, tuple(results))
         for _ in range(models):
             model = any_model(rng, unknowns)
-            ending = next((each for each in interpreter.failures if model.holds(each.when)), None)
-            if isinstance(ending, Refusal):
+            failing = next((each for each in interpreter.failures if model.holds(each.when)), None)
+            if isinstance(failing, Unsupported):
                 outcomes["refused"] += 1
                 continue
             arguments = concrete(before, model, {})
-            context = f"seed {seed}:\n{source.removeprefix(PRELUDE)}\n{arguments}\n{ending}"
+            context = f"seed {seed}:\n{source.removeprefix(PRELUDE)}\n{arguments}\n{failing}"
             try:
                 expected = picture((module["program"](*arguments), arguments), {})
             except ArithmeticError, AssertionError, LookupError, TypeError, ValueError:
                 expected = None
-            found = None if ending else picture(concrete(results[0], model, {}), {})
+            found = None if failing else picture(concrete(results[0], model, {}), {})
             assert found == expected, f"{context}\n{found}\n{expected}"
-            outcomes["failed" if ending else "returned"] += 1
+            outcomes["failed" if failing else "returned"] += 1
     return outcomes

@@ -6,7 +6,7 @@ import pytest
 
 from hammer2_proofs.interpreter.circuit import TRUE, scope, solve
 from hammer2_proofs.interpreter.messages import Messages
-from hammer2_proofs.interpreter.runs import Failure, Refusal
+from hammer2_proofs.interpreter.runs import Failure, Unsupported
 from hammer2_proofs.interpreter.unknowns import Unknowns
 
 HEAD = """
@@ -58,7 +58,11 @@ REFUSED = [
 
 @pytest.mark.parametrize(
     ("line", "kind"),
-    [(line, kind) for lines, kind in ((HARMLESS, NoneType), (RAISING, Failure), (REFUSED, Refusal)) for line in lines],
+    [
+        (line, kind)
+        for lines, kind in ((HARMLESS, NoneType), (RAISING, Failure), (REFUSED, Unsupported))
+        for line in lines
+    ],
 )
 def test_the_first_ending_of_a_line(line, kind, tmp_path):
     file, module = tmp_path / "module.py", {"__name__": __name__}

@@ -6,7 +6,7 @@ from hammer2_proofs.interpreter import limits
 from hammer2_proofs.interpreter.circuit import TRUE, scope, solve
 from hammer2_proofs.interpreter.interpreter import Interpreter
 from hammer2_proofs.interpreter.modules import checked
-from hammer2_proofs.interpreter.runs import SET_ORDER, Assertion, Failure, Refusal
+from hammer2_proofs.interpreter.runs import SET_ORDER, Assertion, Failure, Unsupported
 from hammer2_proofs.interpreter.unknowns import Unknowns
 from hammer2_spec import vocabulary
 
@@ -125,9 +125,9 @@ def first_ending(file, text):
 @pytest.mark.parametrize(("text", "cause"), IN_A_RUN)
 def test_a_run_is_refused(text, cause, tmp_path):
     file = tmp_path / "module.py"
-    ending = first_ending(file, HEAD + text)
-    assert (type(ending), ending.file, ending.line) == (Refusal, str(file), marked_line(HEAD + text))
-    assert cause in ending.cause
+    failing = first_ending(file, HEAD + text)
+    assert (type(failing), failing.file, failing.line) == (Unsupported, str(file), marked_line(HEAD + text))
+    assert cause in failing.cause
 
 
 @pytest.mark.parametrize(
@@ -155,10 +155,10 @@ def test_work_has_a_budget(tmp_path, monkeypatch):
 def test_a_module_is_refused_before_its_import(text, cause, tmp_path):
     (tmp_path / "other.py").write_text("def helper(): pass")
     (tmp_path / "module.py").write_text(HEAD + text)
-    with pytest.raises(limits.Refused) as refusal:
+    with pytest.raises(limits.Refused) as unsupported:
         checked(tmp_path, "port", vocabulary)
-    assert (refusal.value.file, refusal.value.line) == (str(tmp_path / "module.py"), marked_line(HEAD + text))
-    assert cause in refusal.value.cause
+    assert (unsupported.value.file, unsupported.value.line) == (str(tmp_path / "module.py"), marked_line(HEAD + text))
+    assert cause in unsupported.value.cause
 
 
 @pytest.mark.parametrize(

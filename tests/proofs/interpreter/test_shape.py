@@ -5,7 +5,7 @@ from dataclasses import dataclass
 import pytest
 
 from hammer2_proofs.interpreter.circuit import either, scope, solve
-from hammer2_proofs.interpreter.shape import misfits
+from hammer2_proofs.interpreter.shape import outside_the_template
 from hammer2_proofs.interpreter.unknowns import Unknowns
 from hammer2_proofs.interpreter.values import Bytes, adopted
 
@@ -26,7 +26,7 @@ def fits(**changes):
         content = Bytes([any_.number()] * 3 + [7], bytes)
         template = State(any_.number(), any_.one_of(0, 1), any_.subset(range(2)), set(), content, [any_.number()])
         fields = {"tid": 5, "flag": 1, "marks": {1}, "other_marks": set(), "content": b"aaa\7", "row": [3]}
-        found = misfits(adopted(template, {}), adopted(State(**fields | changes), {}))
+        found = outside_the_template(adopted(template, {}), adopted(State(**fields | changes), {}))
         return solve([either(*[each.when for each in found])], 10) is None
 
 
@@ -58,4 +58,4 @@ def test_another_state_does_not(changes):
 def test_a_template_may_not_use_an_unknown_twice():
     tid = Unknowns().number()
     with pytest.raises(ValueError, match="twice"):
-        misfits((tid, tid), (1, 2))
+        outside_the_template((tid, tid), (1, 2))

@@ -16,7 +16,7 @@ from hammer2_oracle.terminal.screen import Screen
 from hammer2_proofs.confirming import BEYOND_THE_THEOREM, MASTERS, OTHER_MODULES, gaps, summary
 from hammer2_proofs.folders.proof import FEW_NODES, FEW_SLOTS, KEYS, QUERY_SECONDS, Proof, cases_for
 from hammer2_proofs.port.copies import how_to_run_on
-from hammer2_proofs.port.goal import Answer, Kind
+from hammer2_proofs.port.goal import Answer, GoalKind
 from hammer2_proofs.port.reach import Reach, Standing
 from hammer2_proofs.smt.obligations import Status
 from hammer2_proofs.support.command_lines import from_here, pasted
@@ -100,10 +100,10 @@ def run(folder: Path, slots: int | None, timeout: float | None, *, as_json: bool
         screen.line(f"{'refuted' if last.status is Status.REFUTED else 'undecided'}: {last.headline}", "bold red")
         for line in last.explanation:
             screen.line(line)
-        if last.kind is Kind.INDUCTION and last.status is Status.REFUTED:
+        if last.kind is GoalKind.INDUCTION and last.status is Status.REFUTED:
             screen.line(how_to_run_on(folder))
         options = ["--slots", str(most)] * (slots is not None) + ["--timeout", f"{proof.timeout:g}"] * bool(timeout)
-        if last.kind is not Kind.TEST:  # a test has printed a quicker command
+        if last.kind is not GoalKind.TEST:  # a test has printed a quicker command
             screen.line(f"Reproduce with: {pasted('prove', '--source', from_here(str(folder)), *options)}")
         return status
     theorems = proof.theorems(most)
@@ -158,7 +158,7 @@ def _run_stage(proof: Proof, stage: Stage, size: int, announce: Callable[[str], 
 
 
 def _show_functions(screen: Screen, theorems: list[Answer]) -> None:
-    contracts = Counter(answer.function for answer in theorems if answer.kind is not Kind.REFERENCE)
+    contracts = Counter(answer.function for answer in theorems if answer.kind is not GoalKind.REFERENCE)
     for function in dict.fromkeys(answer.function for answer in theorems):
         kept = f"satisfies its {counted(contracts[function], 'contract')}, and " if function in contracts else ""
         bound = f", below at most {ANCESTORS} other chains" if function == "owner_of" else ""

@@ -135,7 +135,7 @@ def sweep_healing(clusters: tuple[str, ...], count: Callable[[], None] = lambda:
     programs = [program for roles in clusters for program in sweep.programs(roles)]
     with without_the_contracts_of_the_vote():
         for program in programs:
-            if error := program.execute()[1]:
+            if error := program.execute().error:
                 raise broken_by(program, error)
             count()
     return f"Swept heal with lasting faults: {len(programs):,} runs on {', '.join(clusters)}"

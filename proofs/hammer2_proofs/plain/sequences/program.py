@@ -203,6 +203,13 @@ class Step(NamedTuple):
         return f"run.take({', '.join(words)})"
 
 
+class Execution(NamedTuple):
+    """The last state of a program, and the error that has ended it."""
+
+    run: Run
+    error: Exception | None
+
+
 class Program(NamedTuple):
     """The arguments of ``Run``, and the steps."""
 
@@ -213,16 +220,18 @@ class Program(NamedTuple):
         """Return a new run."""
         return Run(*self.start)
 
-    def execute(self) -> tuple[Run, Exception | None]:
-        """Take the steps that are possible. Return the last state, and the error that has ended the run."""
+    def execute(self) -> Execution:
+        """Take the steps that are possible."""
         run = self.begin()
         try:
             with cpu_limit(STEP_SECONDS):
                 for name, arguments, faults in self.steps:
                     run.take(name, *arguments, faults=faults)
         except (Exception, SystemExit) as error:  # noqa: BLE001 - a user's copy may raise anything
-            return run, error if isinstance(error, Exception) else RuntimeError(f"the port calls exit({error})")
-        return run, None
+            return Execution(
+                run, error if isinstance(error, Exception) else RuntimeError(f"the port calls exit({error})")
+            )
+        return Execution(run, None)
 
     def simpler(self) -> Iterator["Program"]:
         """Yield the program with fewer steps, with one node or one fault less, or with a more usual start."""
@@ -312,7 +321,9 @@ def drawn(client: Client) -> Iterator[str]:
             members = [slot for slot in nodes.slots if cluster.array[slot].chain is not None]
             yield f"  lock    {name}: members {members}, focus {cluster.focus}, error {cluster.error}"
     for slot, disk in enumerate(nodes.disks):
-        memory = files(nodes.contents(slot)) + " (modified)" * bool(nodes.changed_directories(slot))
+        memory = files(nodes.contents(slot))
+        if nodes.changed_directories(slot):
+            memory += " (modified)"
         words = [
             PfsType(nodes.pfs.types[slot]).name.lower(),
             "sound" if slot in client.sound else "not sound",

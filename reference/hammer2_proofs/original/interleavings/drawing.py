@@ -1,7 +1,8 @@
 """How Hypothesis draws a run on the reference cluster: its shape, and then each step.
 
 With equal chances, most runs would lose their quorum early and commit nothing. So the chances depend on the state.
-Every enabled step keeps some chance.
+Every enabled step keeps some chance. Hypothesis has no weights for rules, so it sees only one, which draws a step here.
+It would need many runs to shrink such draws, so ``failures.shortened`` removes needless steps instead.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
