@@ -28,7 +28,7 @@ from hammer2_cluster.store.api.client.quorum_wait import QuorumWait
 from hammer2_oracle.selfcheck.claims import ledger
 from hammer2_oracle.selfcheck.verify import sources
 from hammer2_proofs.support.options import usable_cores
-from hammer2_proofs.support.paths import PACKAGES
+from hammer2_proofs.support.paths import HOMES, PACKAGES
 from hammer2_proofs.support.progress import NO_PROGRESS
 from tests.support.clock_kit import CLOCK
 from tests.support.paths import ROOT
@@ -180,7 +180,7 @@ def pytest_sessionstart() -> None:
     """Refuse to test an installed copy of a package in place of the checkout."""
     for name in (*{*PACKAGES} - {"hammer2_proofs"}, "hammer2_proofs.support", "hammer2_proofs.common"):
         file = Path(find_spec(name).origin).resolve()
-        if not file.is_relative_to(ROOT):
+        if not any(file.is_relative_to((ROOT / home).resolve()) for home in HOMES):
             raise pytest.UsageError(f"{file.parent} hides the checkout's {name}; uninstall it, or unset PYTHONPATH")
 
 

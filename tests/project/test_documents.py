@@ -147,12 +147,12 @@ def test_a_property_is_added_as_the_page_says(tmp_path):
         file.write(code)
     check_shell_examples(page, tmp_path, PYTHONPATH=str(tmp_path / "spec"))
 
-    for name in ("proofs", "tools", "docs"):
+    for name in ("proofs", "reference", "tools", "docs"):
         shutil.copytree(ROOT / name, tmp_path / name, ignore=shutil.ignore_patterns("__pycache__"))
     shutil.copy(ROOT / "README.md", tmp_path)
 
     def run(*words):
-        environment = os.environ | {"PYTHONPATH": f"{tmp_path}/spec:{tmp_path}/proofs"}
+        environment = os.environ | {"PYTHONPATH": f"{tmp_path}/spec:{tmp_path}/proofs:{tmp_path}/reference"}
         return subprocess.check_output([sys.executable, *words], cwd=tmp_path, env=environment, text=True).splitlines()
 
     [computed, _summary] = run("-m", "hammer2_proofs.original.decision.matrix", "--write")

@@ -79,8 +79,8 @@ def test_the_packages_have_no_check_that_can_be_switched_off():
     found = [
         f"{path.relative_to(ROOT)}:{line}"
         for path in SOURCES
-        if not {"hammer2_plain", "sequences", "threads", "disks"} & {*path.relative_to(ROOT).parts}
-        and path.parent.parts[-2:] != ("plain", "contracts")
+        if not {"hammer2_plain", "theorem", "sequences", "threads", "disks"} & {*path.relative_to(ROOT).parts}
+        and path.parent.parts[-2:] != ("hammer2_proofs", "contracts")
         for line in checks_that_can_be_switched_off(path.read_text())
     ]
     assert found == []

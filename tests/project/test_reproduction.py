@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from hammer2_proofs.support.paths import HOMES
 from tests.support.paths import ROOT
 
 SUITE = """
@@ -50,6 +51,8 @@ def suite(tmp_path: Path) -> Path:
     for name in ("tests/conftest.py", "pyproject.toml"):
         (tmp_path / Path(name).name).write_text((ROOT / name).read_text())
     shutil.copytree(ROOT / "tests" / "support", tmp_path / "tests" / "support")
+    for home in HOMES:
+        (tmp_path / home).symlink_to(ROOT / home)
     (tmp_path / "test_planted.py").write_text(SUITE)
     (tmp_path / ".venv").symlink_to(Path(sys.executable).parent.parent)
     return tmp_path
