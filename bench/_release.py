@@ -14,6 +14,7 @@ from pathlib import Path
 
 from bench import ROOT, Figure, not_compared
 from bench._process import Command, side_by_side
+from hammer2_proofs.support.paths import HOMES
 
 COMMITS = {
     "0.2.0": "cda4b16",
@@ -26,7 +27,6 @@ COMMITS = {
 BASELINE = "0.6.0"
 """It stays when a new version is released, so that small losses cannot add up unnoticed."""
 MOST_TIMES_BASELINE = 1.2
-PACKAGES = ("spec", "impl", "proofs", "reference", "oracle")
 
 
 @cache
@@ -40,7 +40,7 @@ def python_of(version: str) -> Command | None:
         return None
     with tarfile.open(directory / "release.tar") as packed:
         packed.extractall(directory, filter="data")
-    paths = [str(directory / package) for package in PACKAGES]
+    paths = [str(directory / package) for package in HOMES if (directory / package).is_dir()]
     for path in paths:
         compileall.compile_dir(path, quiet=1)
     return "env", f"PYTHONPATH={os.pathsep.join(paths)}", sys.executable

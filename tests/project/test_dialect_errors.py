@@ -9,8 +9,12 @@ import pytest
 
 from tests.support.paths import ROOT
 
-EXPLORE = "replication/protocol/invariants.py", "the_focus_is_valid", "hammer2_oracle explore protocol"
-RESOLVE = "original/decision/properties.py", "the_past_plays_no_part"
+EXPLORE = (
+    "reference/hammer2_models/replication/protocol/invariants.py",
+    "the_focus_is_valid",
+    "hammer2_oracle explore protocol",
+)
+RESOLVE = "spec/hammer2_spec/vote/properties.py", "the_past_plays_no_part"
 
 
 @pytest.mark.long
@@ -23,7 +27,7 @@ RESOLVE = "original/decision/properties.py", "the_past_plays_no_part"
         (*RESOLVE, "hammer2_oracle prove properties:_the_past", "some = [1]"),
         (*RESOLVE, "hammer2_proofs.original.decision.matrix --write", "some = [1]"),
         (
-            "upstream/vote/check.py",
+            "reference/hammer2_models/upstream/vote/check.py",
             "quorums_overlap",
             "hammer2_oracle prove --decision check quorums_overlap",
             "some = [1]",
@@ -31,14 +35,15 @@ RESOLVE = "original/decision/properties.py", "the_past_plays_no_part"
     ],
 )
 def test_the_error_names_the_line(tmp_path, file, function, command, statement):
-    spec = shutil.copytree(ROOT / "spec", tmp_path / "spec", ignore=shutil.ignore_patterns("__pycache__"))
-    path = spec / "hammer2_spec" / file
+    home, package, *_ = file.split("/")
+    shutil.copytree(ROOT / home / package, tmp_path / home / package, ignore=shutil.ignore_patterns("__pycache__"))
+    path = tmp_path / file
     lines = path.read_text().splitlines()
     start = next(i for i, line in enumerate(lines) if line.startswith(f"def {function}("))
     body = next(i for i in range(start, len(lines)) if lines[i].endswith('"""')) + 1
     path.write_text("\n".join([*lines[:body], f"    {statement}", *lines[body:]]))
     words = [word.replace(":_", ": ") for word in command.split()]
-    environment = os.environ | {"PYTHONPATH": str(spec)}
+    environment = os.environ | {"PYTHONPATH": str(tmp_path / home)}
     done = subprocess.run([sys.executable, "-m", *words], env=environment, capture_output=True, text=True, check=False)
     [line] = done.stderr.splitlines()
     assert done.returncode == 2

@@ -32,11 +32,12 @@ class WorkerLost(Exception):
 @cache
 def code_hash() -> str:
     """Hash the Python files of the packages. The cache exposes a worker that was not restarted after an update."""
-    found = sha256()
+    files: dict[tuple[str, Path], Path] = {}
     for package in filter(None, map(find_spec, PACKAGES)):
-        for file in sorted(Path(str(package.origin)).parent.rglob("*.py")):
-            found.update(file.read_bytes())
-    return found.hexdigest()
+        for portion in map(Path, package.submodule_search_locations or ()):  # a wheel joins those of a namespace
+            for file in portion.rglob("*.py"):
+                files.setdefault((package.name, file.relative_to(portion)), file)
+    return sha256(b"".join(files[name].read_bytes() for name in sorted(files))).hexdigest()
 
 
 class DaskCluster:
