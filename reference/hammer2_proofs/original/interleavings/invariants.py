@@ -270,10 +270,9 @@ def a_soft_write_never_votes(now: Situation) -> Iterator[str]:
 
     Only repeated errors let a resync worker do so in that step: one that had given up goes on, or it erases a disk.
     """
-    has_woken_a_worker = any(node.has_given_up for node in now.nodes_before)
-    if [answer.reply for answer, _ in now.answers] == [Reply.SOFT_WRITTEN] and not has_woken_a_worker:
+    if [answer.reply for answer, _ in now.answers] == [Reply.SOFT_WRITTEN]:
         for number, (before, node) in enumerate(zip(now.nodes_before, now.seen.nodes, strict=True)):
-            if node.contents and (before.tid, before.contents) != (node.tid, node.contents):
+            if node.contents and not before.has_given_up and (before.tid, before.contents) != (node.tid, node.contents):
                 yield f"a soft write has changed node {number} to {node.contents} at tid {node.tid}"
 
 

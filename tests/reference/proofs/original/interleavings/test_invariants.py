@@ -69,6 +69,14 @@ def after_soft_write(*answers, copies=(), **soft_master):
     return before.after([SOFT_WRITTEN, *answers], Observation(nodes, ()))
 
 
+def after_soft_write_beside_a_worker(*, changed):
+    nodes = OLD._replace(has_given_up=True), SOFT
+    before = Situation(Observation(nodes, ()), Expectations.at_start(["old"], 2))
+    nodes = [OLD, SOFT._replace(soft_content="soft")]
+    nodes[changed] = nodes[changed]._replace(tid=2)
+    return before.after([SOFT_WRITTEN], Observation(tuple(nodes), ()))
+
+
 def after_crash(*, had_given_up):
     before = after(nodes=(MASTER, MASTER, MASTER._replace(has_given_up=had_given_up)))
     return before.after([], Observation((MASTER, MASTER, FAILED._replace(has_given_up=True)), ()))
@@ -76,7 +84,10 @@ def after_crash(*, had_given_up):
 
 CASES = {
     "no_worker_gives_up_because_its_node_is_away": [(after_crash(had_given_up=True), after_crash(had_given_up=False))],
-    "a_soft_write_never_votes": [(after_soft_write(soft_content="soft"), after_soft_write(soft_content="soft", tid=2))],
+    "a_soft_write_never_votes": [
+        (after_soft_write(soft_content="soft"), after_soft_write(soft_content="soft", tid=2)),
+        (after_soft_write_beside_a_worker(changed=0), after_soft_write_beside_a_worker(changed=1)),
+    ],
     "a_soft_write_stays_readable": [(after_soft_write(copies=("soft",)), after_soft_write(copies=("other",)))],
     "an_acknowledged_write_survives": [
         (after(*RIVALS, read("old"), read("other")), after(*RIVALS, read("new"), read("other"))),
