@@ -99,8 +99,13 @@ class InterleavingMachine(Machine):
         A message "is cut". A block that fails for good can be read again once it is written.
         If the next step does not get that far, nothing happens.
         """
+        self._require_start()
         self._check_fault(node, at, after, how)
         self.take(Step.of("fault", node=node, at=at, after=after, how=how))
+
+    def _require_start(self) -> None:
+        if not hasattr(self, "cluster"):
+            raise ValueError("the machine has no cluster yet; call start(Bounds(...)) first")
 
     def _check_fault(self, node: int, at: str, after: int, how: str) -> None:
         check_number("node", node, 0, len(self._now.seen.nodes) - 1)
@@ -121,6 +126,7 @@ class InterleavingMachine(Machine):
 
     def take(self, step: Step) -> None:
         """Take one step, and note in ``counts`` the operations that it calls."""
+        self._require_start()
         if step.rule == "fault":
             self.steps.append(step)
             self._next_faults.append(Fault(**dict(step.arguments)))

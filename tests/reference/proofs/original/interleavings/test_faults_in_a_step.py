@@ -94,6 +94,12 @@ def test_an_impossible_fault_is_refused(fault):
         machine.fault(*fault)
 
 
+@pytest.mark.parametrize(("rule", "arguments"), [("fault", (0, "read", 0, "crashes")), ("lock", (0,))])
+def test_a_step_before_the_start_is_refused(rule, arguments):
+    with pytest.raises(ValueError, match="call start"):
+        getattr(InterleavingMachine(), rule)(*arguments)
+
+
 def test_a_deletion_that_leaves_the_snapshot_is_found():
     program = """
 start(Bounds(extras=("operations", "snapshot_deletions")))
