@@ -7,7 +7,10 @@ from typing import Final
 
 from hammer2_cluster.storage.device.device import Device, DeviceError, ReadError
 from hammer2_cluster.storage.device.file import open_private
-from hammer2_cluster.store.network.messages import MAX_CAUSE_LENGTH, printable
+from hammer2_cluster.storage.tree.layout import NODE_OFFSET, PROMISE_OFFSET
+from hammer2_cluster.storage.tree.promises import promised_in
+from hammer2_cluster.storage.tree.volume_header import VolumeHeader
+from hammer2_cluster.store.network.messages import MAX_CAUSE_LENGTH, Block, printable
 
 DAMAGE: Final = ".damage"
 """The suffix of the file beside an image that describes its damage until a repair."""
@@ -20,8 +23,8 @@ class Faults:
     def __init__(self, image: Path | None) -> None:
         """Recall the damage that is noted beside an image."""
         self._path: Final = image and image.with_name(image.name + DAMAGE)
-        self._failed: tuple[int, int] | None = None
-        """The offset and length of the write that failed, or of the last one before a sync that failed."""
+        self._failed: Block | None = None
+        """The write that failed, or the last one before a sync that failed."""
         self.unwritable = self.unreadable = ""
         if self._path:
             with suppress(OSError), self._path.open(encoding="utf-8", errors="replace") as file:
@@ -44,10 +47,15 @@ class Faults:
                 else:
                     self._path.unlink(missing_ok=True)
 
-    def write_failed(self, error: DeviceError, block: tuple[int, int]) -> None:
+    def write_failed(self, error: DeviceError, block: Block) -> None:
         """Note a write error."""
         self._failed = block
         self.unwritable = printable(str(error))
+
+    def before_writing(self, block: Block) -> None:
+        """Let a write take the place of a failed one that it overlaps, because repeating that would undo it."""
+        if self._failed is not None and -len(block.data) < block.offset - self._failed.offset < len(self._failed.data):
+            self._failed = block
 
     def write_succeeded(self) -> None:
         """Drop the write error."""
@@ -57,12 +65,25 @@ class Faults:
         self.unwritable = ""
 
     async def check_again(self, device: Device) -> None:
-        """Drop the write error if its block can be written now. That writes the block's own content, so it is safe."""
-        if self._failed is not None:
+        """Drop the write error if its block can be written now."""
+        if (block := self._failed) is not None:
             with suppress(DeviceError):
-                content = await device.read(*self._failed)
-                if content != await device.read(*self._failed):
-                    raise ReadError("a block must not be rewritten from a flaky read")
-                await device.write(self._failed[0], content)
+                await device.write(block.offset, await _harmless_content(device, block))
                 await device.sync()
                 self.write_succeeded()
+
+
+async def _harmless_content(device: Device, block: Block) -> bytes:
+    """Return what may be written in the place of a failed write. Raises ReadError.
+
+    A header or a promise must not take effect late, so it keeps its content. Only a check code vouches for that,
+    because several reads can have the same wrong bit.
+    """
+    if block.offset >= NODE_OFFSET and block.offset != PROMISE_OFFSET:
+        return block.data
+    content = await device.read(block.offset, len(block.data))
+    if block.offset == PROMISE_OFFSET:
+        promised_in(content)
+    elif any(content) and VolumeHeader.unpack(content) is None:
+        raise ReadError(f"block {block.offset:#x}: the header is damaged")
+    return content

@@ -43,6 +43,8 @@ _CLIENTS: Final = 1024
 """How many clients' last requests are remembered. Tokens keep older repetitions harmless."""
 _REPEAT_SECONDS: Final = 10.0
 """The same line is not logged again within this time."""
+_OF_THE_PROMISE: Final = m.Block(PROMISE_OFFSET, bytes(MIN_BLOCK_BYTES))
+"""Stands for a write of the promise, of which only the place is used."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -84,8 +86,8 @@ class ServedNode:
         self._highest_ticket = 0
         self._heard = 0.0
         """The time of the holder's last request, from which its lease runs."""
-        self._written = PROMISE_OFFSET, MIN_BLOCK_BYTES
-        """The offset and length of the last write."""
+        self._written = _OF_THE_PROMISE
+        """The last write."""
         self._has_unsynced_header = False
         self._logged = "", 0.0
         """The last cause that was logged, and the time until which it is not logged again."""
@@ -287,21 +289,22 @@ class ServedNode:
     async def _perform(self, step: m.Step) -> None:
         match step:
             case m.Promise():
-                await self._before_writing(PROMISE_OFFSET, MIN_BLOCK_BYTES)
+                await self._before_writing(_OF_THE_PROMISE)
                 await write_promise(self._device, step.epoch)
                 self._promised = step.epoch
             case m.Block() | m.Header():
                 offset = step.offset if isinstance(step, m.Block) else header_offset(step.place)
-                await self._before_writing(offset, len(step.data))
+                await self._before_writing(m.Block(offset, step.data))
                 self._has_unsynced_header |= isinstance(step, m.Header)  # even a failed write may leave a part of it
                 await self._device.write(offset, step.data)
             case m.Barrier():
                 await self._device.sync()
                 self._has_unsynced_header = False
 
-    async def _before_writing(self, offset: int, length: int) -> None:
-        self._written = offset, length
-        await self._views.preserve(offset)
+    async def _before_writing(self, block: m.Block) -> None:
+        self._written = block
+        self._faults.before_writing(block)
+        await self._views.preserve(block.offset)
 
     def _image(self, token: bytes) -> FileDevice:
         self._require_lock(token)
@@ -325,6 +328,7 @@ class ServedNode:
         self._device = FileDevice(old.path)
         self._state = new_state
         self._promised = 0
+        self._written = _OF_THE_PROMISE
         self._header = at_once(generations(self._device)).newest
         with suppress(OSError):
             old.close()

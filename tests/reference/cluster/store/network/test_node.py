@@ -14,7 +14,7 @@ from hammer2_cluster.core.waiting import at_once
 from hammer2_cluster.storage.device.crash import Sync, Write
 from hammer2_cluster.storage.device.faults import Fault, FaultyDevice, Kind
 from hammer2_cluster.storage.device.file import FileDevice
-from hammer2_cluster.storage.tree.layout import PROMISE_OFFSET
+from hammer2_cluster.storage.tree.layout import HEADER_BYTES, PROMISE_OFFSET
 from hammer2_cluster.storage.tree.volume_header import generations
 from hammer2_cluster.store.network import messages as m
 from hammer2_cluster.store.network import views
@@ -174,6 +174,48 @@ def test_disk_errors_refusals_and_takeovers_are_logged(bench, caplog):
         ("WARNING", "client 62 takes t"),
         ("WARNING", "refused a request"),
     ]
+
+
+def fail_a_commit(bench, steps, after=0):
+    bench.device = FaultyDevice(bench.device)
+    bench.restart()
+    token = bench.ask(m.Lock(1)).token
+    bench.device.faults.append(Fault(Kind.WRITE_ERROR, times=1, after=after))
+    assert bench.ask(m.Commit(token, 7, steps)).reason == "write"
+    return token
+
+
+@pytest.mark.parametrize("kind", ["block", "promise", "header"])
+def test_the_check_after_a_failed_sync_stores_no_flipped_read(bench, kind):
+    header = m.Header(0, at_once(generations(bench.device)).newest.pack())
+    step, offset = {"block": (BLOCK, BLOCK.offset), "promise": (m.Promise(7), PROMISE_OFFSET), "header": (header, 0)}[
+        kind
+    ]
+    fail_a_commit(bench, [step, m.Barrier()], after=1)
+    before = at_once(bench.device.read(offset, 1024))
+    bench.device.faults.append(Fault(Kind.CORRUPTION, times=2))
+    bench.ask(m.Hello())
+    bench.device.faults.clear()
+    assert not bench.ask(m.Hello()).unwritable
+    assert at_once(bench.device.read(offset, 1024)) == before
+
+
+def test_the_check_after_a_failed_write_changes_no_header(bench):
+    before = at_once(bench.device.read(0, HEADER_BYTES))
+    assert any(before)
+    fail_a_commit(bench, [m.Header(0, bytes(HEADER_BYTES))])
+    assert not bench.ask(m.Hello()).unwritable
+    assert at_once(bench.device.read(0, HEADER_BYTES)) == before
+
+
+@pytest.mark.parametrize(("shift", "length"), [(0, 1024), (2048, 1024), (-4096, 8192)])
+def test_the_check_after_a_failed_write_undoes_no_later_one(bench, shift, length):
+    offset = BLOCK.offset + 4096
+    token = fail_a_commit(bench, [m.Block(offset, b"x" * 4096)])
+    later = m.Block(offset + shift, b"y" * length)
+    bench.ask(m.Commit(token, 7, [later]))
+    assert not bench.ask(m.Hello()).unwritable
+    assert at_once(bench.device.read(later.offset, length)) == later.data
 
 
 def test_a_header_is_synced_before_the_next_client_can_read_it(bench):
