@@ -262,6 +262,7 @@ class Connection:
 
     def _write(self, change: Change) -> None:
         engine = self.engine
+        failed_before = self.nodes.failed()
         made_as: int | None = None
         """The tid of the version with the change, from the time that the commit begins."""
 
@@ -276,7 +277,7 @@ class Connection:
                 engine.write(0, make, self.patience)
             except (Unwritten, TimedOutError) as error:
                 cause = self.diagnosis.causes() if isinstance(error, Unwritten) else str(error)
-                if made_as is None or not self._has_taken_effect(made_as, cause):
+                if made_as is None or not self._has_taken_effect(made_as, cause, failed_before):
                     if isinstance(error, Unwritten):
                         raise QuorumLostError(cause) from None  # the commit is known to have no effect
                     raise
@@ -287,7 +288,7 @@ class Connection:
                 interrupt.args = ("nothing was changed" if made_as is None else in_doubt,)
             raise
 
-    def _has_taken_effect(self, tid: int, cause: str) -> bool:
+    def _has_taken_effect(self, tid: int, cause: str, failed_before: Collection[int]) -> bool:
         """Settle a commit without a majority, with all nodes that can write. Raises UnknownOutcomeError.
 
         A node that the commit went on without may take the place of one that has failed in it. The new session commits
@@ -296,7 +297,7 @@ class Connection:
         with suppress(ClusterError):
             check_deadline()
             self.diagnosis.take_notes()
-            self.nodes.readmit_all(but=self.diagnosis.health().nodes_with(Problem.UNWRITABLE))
+            self.nodes.readmit_all(but=self.diagnosis.health().nodes_with(Problem.UNWRITABLE).keys() - failed_before)
             self.nodes.unmount()
             self.nodes.set_mode(Mode.PATIENT)  # until the end of ``_with_quorum``
             recovered = self._await_last_write()

@@ -38,9 +38,9 @@ def test_change_in_doubt_is_settled_when_the_quorum_returns(monkeypatch, kind):
     seconds_in_doubt = []
     has_taken_effect = Connection._has_taken_effect  # noqa: SLF001 - no result shows where the call waited
 
-    def timed(connection, tid, cause):
+    def timed(*arguments):
         began = system.world.now
-        result = has_taken_effect(connection, tid, cause)
+        result = has_taken_effect(*arguments)
         seconds_in_doubt.append(system.world.now - began)
         return result
 

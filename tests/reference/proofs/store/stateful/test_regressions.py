@@ -631,3 +631,14 @@ def test_a_committed_change_succeeds_although_the_copying_after_it_loses_the_quo
     system.change(kind="delete_snapshot", name="bb", size=0, client=1, source="bytes")
     system.idle(seconds=4)
     system.finish()
+
+
+def test_a_master_with_an_earlier_write_error_helps_to_settle_a_commit():
+    system = System(masters=3, slaves=1, seed=58479, layout="network", disks="unequal", schedule=0, damage="tolerated")
+    system.change(kind="put", name="cc", size=589824, client=1, source="bytes")
+    system.fault_at(node=2, point="Commit", skips=0, strike="error")
+    system.resync(client=1, wait=1000000000.0, timeout=0.02)
+    system.change(kind="snapshot", name="aa", size=131072, client=1, source="bytes")
+    system.fault_at(node=1, point="Unlock", skips=0, strike="error")
+    system.change(kind="remove", name="cc", size=3000, client=1, source="slow")
+    system.finish()
