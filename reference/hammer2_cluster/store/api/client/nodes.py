@@ -345,7 +345,8 @@ class NodeSet:
 
     def readmit_all(self, but: Collection[int] = ()) -> bool:
         """Let the next mount try every node that may answer now. Return False if that would change nothing."""
-        stale = self.changed() | self.media.postponed()
+        unopened = self.missing() - self.media.unreachable(self._opened.devices if self._opened else ())
+        stale = self.changed() | self.media.postponed() | unopened
         if stale:
             self.reopen(stale, patient=True)
         if left_out := (self.failed() | self._unrecognized()).difference(but):

@@ -642,3 +642,48 @@ def test_a_master_with_an_earlier_write_error_helps_to_settle_a_commit():
     system.fault_at(node=1, point="Unlock", skips=0, strike="error")
     system.change(kind="remove", name="cc", size=3000, client=1, source="slow")
     system.finish()
+
+
+def test_an_image_that_failed_to_open_is_tried_again_before_a_call_is_refused():
+    system = System(masters=3, slaves=0, seed=48129, layout="local", disks="slow", schedule=0, damage="tolerated")
+    system.fault_at(node=0, point="read of a block", skips=1, strike="two errors")
+    system.change(kind="put", name="bb", size=700, client=1, source="bytes")
+    system.put_many(client=1, files=70, size=700, wait=30, timeout=0.3)
+    system.fault_at(node=0, point="read of a header", skips=0, strike="two errors")
+    system.look(client=1, method="get", label="", name="aa")
+    system.fault_at(node=1, point="read of a block", skips=0, strike="two errors")
+    system.change(kind="put", name="bgdollijchebbgen", size=700, client=0, source="bytes")
+    system.outage(
+        client=0,
+        kind="get",
+        name="bgdollijchebbgen",
+        size=512,
+        node=2,
+        how="requests",
+        after=1000,
+        seconds=15,
+        timeout=2,
+    )
+    system.fault_at(node=0, point="read of a block", skips=0, strike="two errors")
+    system.change(kind="put", name="bgdollijchebbgen", size=700, client=0, source="bytes")
+    system.outage(
+        client=0, kind="put", name="bgdollijchebbgen", size=512, node=2, how="away", after=11, seconds=3, timeout=200
+    )
+    system.fault_at(node=0, point="sync of the first header", skips=0, strike="two errors")
+    system.change(kind="put", name="bgdollijchebbgen", size=700, client=0, source="bytes")
+    system.outage(
+        client=0,
+        kind="get",
+        name="bgdollijchebbgen",
+        size=512,
+        node=2,
+        how="replies",
+        after=8,
+        seconds=0.3,
+        timeout=200,
+    )
+    system.fault_at(node=0, point="sync of the tree", skips=0, strike="two errors")
+    system.read(client=1)
+    system.fault_at(node=1, point="promise", skips=0, strike="two errors")
+    system.change(kind="put", name="bb", size=140000, client=0, source="bytes")
+    system.finish()
