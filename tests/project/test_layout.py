@@ -88,4 +88,5 @@ def test_another_copy_of_a_package_is_named_and_never_run(tmp_path, package, com
     environment = os.environ | {"PYTHONPATH": str(tmp_path)}
     command = [sys.executable, "-m", *command]
     done = subprocess.run(command, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
-    assert (done.returncode != 0, str(tmp_path / package) in done.stderr) == (True, True)
+    [line] = done.stderr.strip().splitlines()
+    assert (done.returncode > 1, str(tmp_path / package) in line) == (True, True)
