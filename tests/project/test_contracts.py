@@ -166,7 +166,7 @@ def test_crosshair_refutes_a_wrong_operation(tmp_path, name, before, after):
     assert f"{name}: refuted: post_fail" in run_edited(tmp_path, name, before, after).stdout
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "before", "after", "reason"),
     [
@@ -266,7 +266,7 @@ def test_a_change_to_code_or_contracts_fails_the_check(
     assert expected in output
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_removing_all_contracts_of_a_function_is_detected(sample: SamplePackage) -> None:
     sample.change("@icontract.ensure(lambda text, result: result == text[::-1])\n", "")
     status, output = sample.run()

@@ -50,7 +50,7 @@ def test_the_search_refutes_a_wrong_copy_with_a_short_program(name, tmp_path):
     exec(program_in(report), {})  # noqa: S102 - the program must pass on the port itself
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=long) for seed in range(1, 5))])
 @pytest.mark.parametrize(
     "name",

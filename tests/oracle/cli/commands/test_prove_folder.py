@@ -31,7 +31,7 @@ def test_a_pass_names_its_bound_and_the_code_that_it_does_not_cover():
     assert "--slots 1" in done.stdout.splitlines()[-1]
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_a_refutation_names_the_line_of_its_theorem_and_can_be_reproduced(wrong):
     done = prove(wrong, "--json")
     last = json.loads(done.stdout)["results"][-1]

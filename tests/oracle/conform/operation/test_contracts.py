@@ -50,6 +50,7 @@ def test_a_harmless_rewrite_differs_and_keeps_the_contracts(name, port):
         assert {failure.field or failure.reply for failure in failures(judge_by_contracts, port, cases)} == set()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", HARMFUL)
 def test_a_harmful_rewrite_differs_and_breaks_its_rule(name, port):
     rewrite = REWRITES[name]

@@ -52,6 +52,7 @@ def unchecked(report):
     return [each["what"] for each in report["restrictions"] if "not checked" in each["what"]]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("semantics", [describe(all_but(*ACROSS_CALLS)), "repaired"])
 def test_the_reference_passes_once_its_missing_notices_are_accepted(semantics):
     report = conform(CONTRACTS, *accept_words([*NO_NOTICES, "no-recovery"]), port=(*REFERENCE, semantics))
@@ -61,6 +62,7 @@ def test_the_reference_passes_once_its_missing_notices_are_accepted(semantics):
     assert bool(report["known_defects"]) == (semantics != "repaired")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", [[], [CONTRACTS]], ids=["exact", "contracts"])
 def test_a_whole_port_in_c_passes_with_all_notices(options):
     build_c_port()

@@ -73,6 +73,7 @@ BUGS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("operation", "module", "right", "wrong"), BUGS.values(), ids=BUGS)
 def test_the_defaults_find_a_bug_under_the_semantics_of_the_original(operation, module, right, wrong):
     original = import_module(f"hammer2_cluster.original.{module}")

@@ -18,8 +18,9 @@ from hypothesis import settings
 from hammer2_oracle.selfcheck.fuzz import campaign as campaigns
 from hammer2_oracle.selfcheck.fuzz import pytest_rounds as rounds
 from hammer2_oracle.selfcheck.fuzz import record as records
+from hammer2_proofs.support.paths import HOMES
 from tests.support.marks import first_in_ci
-from tests.support.paths import PROGRAM, TESTS
+from tests.support.paths import PROGRAM, ROOT, TESTS
 from tests.support.waiting import wait_until
 
 PROPERTY = """
@@ -122,6 +123,8 @@ def suite(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     path.parent.mkdir()
     (path.parent / "conftest.py").write_text((TESTS / "conftest.py").read_text())
     shutil.copytree(TESTS / "support", path.parent / "support")
+    for home in HOMES:
+        (tmp_path / home).symlink_to(ROOT / home)
     path.write_text(PROPERTY)
     return path
 

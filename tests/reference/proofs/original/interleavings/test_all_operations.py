@@ -211,7 +211,7 @@ def test_a_wrong_crash_seed_is_named(seed):
         ReferenceCluster(crash_seed=seed)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @with_each_of_its_bugs
 def test_a_bug_shows_only_if_a_crash_keeps_unsynced_writes(bug):
     turn = Turn("interleavings", seed=1)  # with some seeds, a torn freemap breaks another invariant first

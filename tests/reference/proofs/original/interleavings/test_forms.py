@@ -198,7 +198,7 @@ def test_each_statement_with_restarts_has_one(monkeypatch):
     assert wanted - restarted == set()
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize("dimension", BUGS)
 def test_a_bug_shows_only_in_its_dimension_and_its_program_has_the_form(dimension):
     name, bug = BUGS[dimension]

@@ -122,7 +122,7 @@ def test_each_kind_of_lock_loses_each_node_between_calls_and_inside_one_at_each_
     }
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("part", "selection", "function", "old", "new"),
     [

@@ -260,7 +260,7 @@ def test_a_bug_is_found_from_a_prepared_state(bug):
         assert any(bug.shows in str(failure.error) for failure in failures if failure)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_fuzz_shortens_a_failure_and_keeps_its_replay():
     turn = Turn("interleavings", seed=1)
     with injected(HALF_IS_A_QUORUM, with_contracts=True):

@@ -55,7 +55,7 @@ def test_a_part_of_the_checks_calls_every_function():
     assert set(functions_with_a_body()) - called == {("modifying.py", ONLY_FOR_CROSSHAIR)}
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("old", "new", "rule"),
     [
