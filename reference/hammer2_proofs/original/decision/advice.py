@@ -1,6 +1,6 @@
 """Find the configurations on which a change of repairs breaks a property of resolve.
 
-A repair that fixes one property can break another unless further repairs come with it. ``support.safe_repairs`` plans
+A repair that fixes one property can break another unless further repairs come with it. ``common.safe_repairs`` plans
 groups of repairs that make nothing worse, and this module gives it the counterexamples. z3 looks for an input on which
 a property holds before the change and fails after it, and CPython confirms each one. The *matrix* is the stored table
 of the sets of repairs under which each property is proved.

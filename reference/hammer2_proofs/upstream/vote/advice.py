@@ -1,7 +1,7 @@
 """Check that the groups of repairs make no call or scan of the model worse, and that no smaller groups would do.
 
 An input gets *worse* if a property holds on it before a group of repairs, and fails after it. The planner of
-``support.safe_repairs`` needs such inputs. They come from a sample of cases, then from z3 for single calls of
+``common.safe_repairs`` needs such inputs. They come from a sample of cases, then from z3 for single calls of
 ``cluster_check``, and last from a breadth-first search of *scans*, which are sequences of feeds and collects.
 """
 
