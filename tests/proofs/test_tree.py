@@ -56,7 +56,7 @@ OTHER_EDITS = {
         WRITES,
         "cluster.member(slot), nradix,",
         "cluster.member(slot), nradix + 1,",
-        rules.BEFORE_OR_AFTER,
+        "after_success_each_node_has_the_size_or_is_marked",
     ),
     "resize-on-full-disks": (
         WRITES,
