@@ -20,6 +20,7 @@ from hammer2_proofs.votes import lemmas, theorems
 from hammer2_proofs.votes.counterexample import Function, Subject
 from hammer2_proofs.votes.prover import SIMPLE_SECONDS, Prover
 from hammer2_proofs.votes.sizes import a_law_is_broken
+from hammer2_spec.quorum_rules import DECIDING_ALONE
 
 VOTE: Final = ("focus", "error", "flags")
 
@@ -68,7 +69,7 @@ def goals(port: Port, original: Port, slots: int, comparison: Comparison) -> Ite
         yield vote.theorem(TRUSTED, lemma)
     yield from vote.postconditions(DECIDE)  # such as a_master_is_the_focus_only_with_a_majority
     yield from comparison.goals(vote, TRUSTED)
-    for role in lemmas.DECIDING_ALONE:
+    for role in DECIDING_ALONE:
         yield vote.theorem(DECIDE, lemmas.the_ranking_is_as_specified, preferred=None, role=role)
     yield vote.theorem(DECIDE, theorems.the_verdict_equals_the_specification, preferred=None)
     yield from comparison.goals(vote, DECIDE)

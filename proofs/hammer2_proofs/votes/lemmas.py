@@ -3,12 +3,10 @@
 from typing import Any
 
 from hammer2_proofs.votes.theorems import Equal, as_view, specified
+from hammer2_spec.quorum_rules import DECIDING_ALONE
 from hammer2_spec.semantics import REPAIRED
 from hammer2_spec.vocabulary import PfsType
 from hammer2_spec.vote.resolve import members, quorum, votes_at, votes_needed
-
-DECIDING_ALONE = (PfsType.SOFT_MASTER, PfsType.SOFT_SLAVE, PfsType.SUPROOT)
-"""The roles that need no quorum, in the order in which the specification prefers them."""
 
 
 def with_a_majority(cluster: Any) -> set[int]:

@@ -111,7 +111,6 @@ def run_steps(
     ended: set[Step] = set()  # such a step keeps its job while its result is stored
     reused = len(done)
     announcing = Lock()
-    storing = Lock()  # or two threads would parse the same sources
 
     def report(step: Step, result: Result) -> None:
         with announcing:
@@ -123,10 +122,9 @@ def run_steps(
     def store(result: Result, before: Mapping[str, object]) -> bool:
         if stopper.interrupted:
             return False
-        with storing:
-            if _reused(result.step, keep=False):
-                repeated.append(result)
-            return _store(result, before, keep=keep)
+        if _reused(result.step, keep=False):
+            repeated.append(result)
+        return _store(result, before, keep=keep)
 
     def perform(step: Step) -> None:
         before = evidence.file_versions(step.inputs)
